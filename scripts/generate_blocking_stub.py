@@ -37,7 +37,7 @@ from kube.base.durations import Span, WholeSeconds
 from kube.client.classes.model import CustomResource
 from kube.client.interface import ObjectList
 from kube.client.keys import HasMetadata
-from kube.client.kinds import Kind, T
+from kube.client.kinds import Kind
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
 from kube.client.typed import PatchBody, PatchName, PropagationPolicy, Selector, WholeObjectSubresource
 from kube.sdk.client import Object, Predicate, Source, Target
@@ -67,7 +67,8 @@ def render_method(name: str) -> Iterator[str]:
         yield from ["    @overload"] if overloads else []
         yield from ["    @classmethod"] if isinstance(vars(BlockingClient)[name], classmethod) else []
         body = f'"""{summary} """' if summary else "..."
-        yield f"    def {name}({ast.unparse(node.args)}) -> {result}:\n        {body}"
+        generics = f"[{', '.join(map(ast.unparse, node.type_params))}]" if node.type_params else ""
+        yield f"    def {name}{generics}({ast.unparse(node.args)}) -> {result}:\n        {body}"
 
 
 @cache

@@ -17,7 +17,7 @@ BURST = 1000
 
 
 class NoOp:
-    def __init__(self, keys: int, done: "asyncio.Future[None]") -> None:
+    def __init__(self, keys: int, done: asyncio.Future[None]) -> None:
         self.left = keys
         self.done = done
 

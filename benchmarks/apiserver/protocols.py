@@ -39,8 +39,8 @@ _TICK_SECONDS = 0.01
 
 @dataclass
 class _Response:
-    has_started: "asyncio.Future[int]" = field(default_factory=asyncio.Future)
-    has_ended: "asyncio.Future[None]" = field(default_factory=asyncio.Future)
+    has_started: asyncio.Future[int] = field(default_factory=asyncio.Future)
+    has_ended: asyncio.Future[None] = field(default_factory=asyncio.Future)
     lines: int = 0
 
 

@@ -28,7 +28,7 @@ class Kubernetes:
     etcd: Path
 
     @classmethod
-    def find(cls, given: Path | None, etcd: Path | None) -> "Kubernetes":
+    def find(cls, given: Path | None, etcd: Path | None) -> Kubernetes:
         """``given`` is the binaries' directory, or an environment that has them in `bin`. Raises BenchmarkError."""
         if given is None:
             raise BenchmarkError(

@@ -7,7 +7,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterable
 from cProfile import Profile
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -27,13 +27,11 @@ PER_SECOND: Final = 100
 """The number of objects changed or deleted per second."""
 _RESERVED: Final = Taint(key="reserved", effect="NoSchedule")
 
-T = TypeVar("T", Node, Pod)
-
 
 class Steps(Struct, frozen=True, kw_only=True):
     """``run`` returns the number of measured objects."""
 
-    run: "Callable[[Operations], Awaitable[int]]"
+    run: Callable[[Operations], Awaitable[int]]
     namespaces: tuple[str, ...] = ()
     controllers: tuple[str, ...] = ()
     scheduler_config: None = None
@@ -144,7 +142,7 @@ class Operations:
         return await self.client.create(pod)
 
     @staticmethod
-    async def _each(create: Callable[[Any], Awaitable[T]], wanted: Iterable[Any]) -> list[T]:
+    async def _each[T: (Node, Pod)](create: Callable[[Any], Awaitable[T]], wanted: Iterable[Any]) -> list[T]:
         """Returns the created objects, in the order of ``wanted``."""
         made: dict[int, T] = {}
 
@@ -154,7 +152,7 @@ class Operations:
         await in_parallel(keep, enumerate(wanted))
         return [made[number] for number in sorted(made)]
 
-    async def update(
+    async def update[T: (Node, Pod)](
         self, objects: Iterable[T], change: Callable[[T, int], T], subresource: str = ""
     ) -> None:
         """``change`` is called with the current state of each object and its index."""

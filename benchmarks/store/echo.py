@@ -12,10 +12,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import cast
 
-from benchmarks.store.extras import hpack, messages
+lazy import hpack
+
 from benchmarks.store.http2 import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, SETTINGS, WINDOW_UPDATE, frame
 from benchmarks.store.servers import Server
 from kube.bench.processes import free_port
+lazy from kube.etcd.protobuf import messages
 
 
 class Echo(asyncio.Protocol):

@@ -1,12 +1,8 @@
-"""The packages for etcd's gRPC API. They are imported lazily, so that `--help` works without them."""
+"""Checks for the packages of etcd's gRPC API. They are imported lazily, so that `--help` works without them."""
 
 from importlib import import_module
 
 from benchmarks.harness import BenchmarkError
-from kube.base.on_demand import LazyModule
-
-hpack = LazyModule("hpack")
-messages = LazyModule("kube.etcd.protobuf.messages")
 
 
 def require_extras() -> None:

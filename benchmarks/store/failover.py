@@ -11,11 +11,12 @@ from argparse import Namespace
 from contextlib import suppress
 
 from benchmarks.harness import BenchmarkError, Parser, Report
-from benchmarks.store.extras import messages, require_extras
+from benchmarks.store.extras import require_extras
 from benchmarks.store.http2 import RpcError, call
 from benchmarks.store.servers import TIMEOUT, Server, cluster, etcd_binaries, find_leader
 from kube.base.process.descriptors import raise_open_file_limit
 from kube.bench.processes import require_linux
+lazy from kube.etcd.protobuf import messages
 
 DESCRIPTION = (
     "Each run starts three processes of each store in turn, with the same timeouts and their data on a tmpfs, and kills "

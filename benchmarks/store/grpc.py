@@ -13,12 +13,13 @@ from typing import Any, Protocol
 from benchmarks.harness import BenchmarkError, Parser, Report, amount
 from benchmarks.loops import run_on_fastest_loop
 from benchmarks.store import echo, workloads
-from benchmarks.store.extras import messages, require_extras
+from benchmarks.store.extras import require_extras
 from benchmarks.store.http2 import Caller, Duplex, Workload, connect, during
 from benchmarks.store.servers import Server, etcd, etcd_binaries, kube_members, kube_store
 from kube.bench.http.load import BUSY, GENERATOR_WAS_THE_LIMIT
 from kube.bench.processes import require_linux
 from kube.bench.reporting.results import Row
+lazy from kube.etcd.protobuf import messages
 
 DESCRIPTION = (
     "Closed loop. The server is empty and has a leader before timing starts, and its content is verified afterwards. "

@@ -17,9 +17,9 @@ from typing import Final
 
 from benchmarks.apiserver.servers import packaged_etcd
 from benchmarks.harness import BenchmarkError
-from benchmarks.store.extras import messages
 from benchmarks.store.http2 import RpcError, call
 from kube.bench.processes import directory, free_port, process, processor_seconds
+lazy from kube.etcd.protobuf import messages
 
 TIMEOUT: Final = 60.0
 """The seconds to wait for a store to start serving."""

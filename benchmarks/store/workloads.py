@@ -3,8 +3,8 @@
 import asyncio
 import random
 
-from benchmarks.store.extras import messages
 from benchmarks.store.http2 import call
+lazy from kube.etcd.protobuf import messages
 
 PUT = "/etcdserverpb.KV/Put"
 RANGE = "/etcdserverpb.KV/Range"
@@ -50,7 +50,7 @@ class Puts:
 class OnePut:
     """Puts one new key for each call, and sets the caller's future when the put is acknowledged."""
 
-    def __init__(self, size: int, waiting: "list[asyncio.Future[None]]") -> None:
+    def __init__(self, size: int, waiting: list[asyncio.Future[None]]) -> None:
         self._value = b"x" * size
         self._waiting = waiting
         self._sent = 0

@@ -60,11 +60,13 @@ class CheckControllerStateRequest(Request[dict[str, list[str]]]):
     """
 
 
-RATE_LIMITERS: Final[Mapping[str, Callable[[], RateLimiter]]] = {
-    "namespace": partial(RateLimiter, max_delay=60.0),
-    "job": partial(RateLimiter, 1.0, 60.0, burst=math.inf),
-    "endpointslice": partial(RateLimiter, base_delay=1.0),
-}
+RATE_LIMITERS: Final[Mapping[str, Callable[[], RateLimiter]]] = frozendict(
+    {
+        "namespace": partial(RateLimiter, max_delay=60.0),
+        "job": partial(RateLimiter, 1.0, 60.0, burst=math.inf),
+        "endpointslice": partial(RateLimiter, base_delay=1.0),
+    }
+)
 """The rate limiters of controllers whose back-off differs from the default."""
 
 

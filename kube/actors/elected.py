@@ -25,7 +25,7 @@ from kube.controllers.names import TRUST_BUNDLE_PUBLISHER
 
 log = get_logger(__name__)
 
-EVENT_SOURCES: Final = {"scheduler": "default-scheduler"}
+EVENT_SOURCES: Final = frozendict({"scheduler": "default-scheduler"})
 """Maps a component to the source name of its Events, if that differs from its Lease name."""
 FLUSH_TIMEOUT_SECONDS: Final = 0.25
 MAX_SUBSET_NAME_LENGTH: Final = 40

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, cast
+from typing import Final, cast
 
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import StoreMember, start_store_member_actors
@@ -15,7 +15,6 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, StallTolerantClock, SystemClock
 from kube.base.concurrency.tasks import TaskOwner, finish_despite_cancellation
 from kube.base.errors import ListenError, require_address
-from kube.base.on_demand import LazyModule
 from kube.base.paths import pin_path
 from kube.base.unpatched import asyncio
 from kube.etcd.client.config import Etcd3Config, parse_url
@@ -26,14 +25,10 @@ from kube.store.front import DeferredWrites, StoreFrontend
 from kube.store.local import LocalStore
 from kube.store.replicas import InProcessFrontend
 from kube.store.wal.syncer import ThreadedIoExecutor
-
-if TYPE_CHECKING:
-    from kube.store.wal import directory as directories
-    from kube.store.wal import member_count
-    from kube.store.wal.directory import StoreDirectory
-else:
-    directories = LazyModule("kube.store.wal.directory")
-    member_count = LazyModule("kube.store.wal.member_count")
+lazy from kube.etcd.server import auto_compaction
+lazy from kube.store.wal import directory as directories
+lazy from kube.store.wal import member_count
+lazy from kube.store.wal.directory import StoreDirectory
 
 _URL: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+://")
 _HOST_AND_PORT: Final = re.compile(r"[\w.-]{2,}:\d{4,5}(,|$)")
@@ -56,7 +51,7 @@ class EmbeddedStore(LocalStore):
         self.etcd_address: tuple[str, int] | None = None
         """The host and port of etcd's gRPC API, or None without ``etcd_listen``."""
 
-    def open_handle(self, deferred: DeferredWrites) -> "EmbeddedStore":
+    def open_handle(self, deferred: DeferredWrites) -> EmbeddedStore:
         """Returns another client of the same members, which lets ``deferred`` catch up before each request."""
         return EmbeddedStore(self._system, self._rng, self.front, deferred)
 
@@ -147,8 +142,6 @@ async def _start_embedded_store(
     await start_store_member_actors(system, store)
     parts.push_async_callback(_finish_compaction, store)
     if keep_revisions is not None:
-        from kube.etcd.server import auto_compaction  # noqa: PLC0415  # lazy import: clusters don't need it
-
         # A program may end before the first period does.
         parts.push_async_callback(auto_compaction.compact_old_revisions, store, keep_revisions)
         tasks = await parts.enter_async_context(TaskOwner("store"))
@@ -229,7 +222,7 @@ async def serve_etcd_api(
     await store.front.publish_attributes("member", (f"http://{host}:{port}",))
 
 
-async def _open_directory(path: Path, replicas: int, rng: SeededRandom) -> "StoreDirectory":
+async def _open_directory(path: Path, replicas: int, rng: SeededRandom) -> StoreDirectory:
     """Opens the data directory in a thread, because reading a large one takes seconds."""
     opened: list[StoreDirectory] = []
     thread = ThreadedIoExecutor("store-open")

@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TYPE_CHECKING, ClassVar, Protocol
+from typing import ClassVar, Protocol
 
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.errors import MailboxFullError, UnrecoverableError
@@ -13,9 +13,7 @@ from kube.store.local import LocalStore
 from kube.store.member import Input, Member, PruneCompactedRevisions, Tick, fsync_and_resume_member
 from kube.store.raft.messages import RaftSnapshot
 from kube.store.wal.syncer import InlineIoExecutor, Syncer
-
-if TYPE_CHECKING:
-    from kube.store.wal.storage import WalStorage
+lazy from kube.store.wal.storage import WalStorage
 
 _TICK = Tick()
 _UNCOUNTED = Tick(counts=False)

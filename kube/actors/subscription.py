@@ -11,7 +11,7 @@ from kube.apimachinery.errors import ApiError, ignoring_errors
 from kube.base.cause import because
 from kube.client.cache.informer import Informer
 from kube.client.keys import HasMetadata
-from kube.client.kinds import Kind, T
+from kube.client.kinds import Kind
 from kube.client.typed import Selector, TypedClient
 
 

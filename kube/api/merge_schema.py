@@ -24,29 +24,31 @@ from kube.apimachinery.managedfields.schema import (
     SchemaNode,
 )
 
-_SCALARS: Final[Mapping[str, SchemaNode]] = {
-    "string": STRING,
-    "bool": BOOLEAN,
-    "int": NUMERIC,
-    "int32": NUMERIC,
-    "int64": NUMERIC,
-    "float64": NUMERIC,
-    "byte": NUMERIC,
-    "Duration": STRING,
-    "Quantity": SCALAR,
-    "Time": SCALAR,
-    "MicroTime": SCALAR,
-    "IntOrString": SCALAR,
-    "interface": DEDUCED,
-    "Raw": UNTYPED,
-}
+_SCALARS: Final[Mapping[str, SchemaNode]] = frozendict(
+    {
+        "string": STRING,
+        "bool": BOOLEAN,
+        "int": NUMERIC,
+        "int32": NUMERIC,
+        "int64": NUMERIC,
+        "float64": NUMERIC,
+        "byte": NUMERIC,
+        "Duration": STRING,
+        "Quantity": SCALAR,
+        "Time": SCALAR,
+        "MicroTime": SCALAR,
+        "IntOrString": SCALAR,
+        "interface": DEDUCED,
+        "Raw": UNTYPED,
+    }
+)
 _FREE_FORM_JSON_TYPES: Final = ("FieldsV1", "JSON")
 """The Go types that hold arbitrary JSON which server-side apply merges key by key."""
 
 _UNION_TYPE_PREFIX: Final = "JSONSchemaPropsOr"
 """The name prefix of union types such as JSONSchemaPropsOrBool. Their OpenAPI definitions allow any value."""
 
-_GO_ZERO_VALUES: Final[Mapping[str, Any]] = {"string": "", "bool": False, "int32": 0, "int64": 0}
+_GO_ZERO_VALUES: Final[Mapping[str, Any]] = frozendict({"string": "", "bool": False, "int32": 0, "int64": 0})
 
 
 def get_builtin_merge_schema(package: str, name: str) -> SchemaNode:

@@ -14,15 +14,17 @@ from kube.apimachinery import jsonpath, serializer
 HEALTH_CONDITIONS: Final = ("Ready", "Available", "Established")
 """The condition types that are True on a healthy object."""
 ROLLOUT_KINDS: Final = ("DaemonSet", "Deployment", "ReplicaSet", "ReplicationController", "StatefulSet")
-_READY_STATES: Final = {
-    "APIService": ("Available",),
-    "CustomResourceDefinition": ("Established",),
-    "Job": ("Complete",),
-    "Namespace": ("Active",),
-    "Node": ("Ready",),
-    "PersistentVolumeClaim": ("Bound",),
-    "Pod": ("Ready", "Succeeded"),
-}
+_READY_STATES: Final = frozendict(
+    {
+        "APIService": ("Available",),
+        "CustomResourceDefinition": ("Established",),
+        "Job": ("Complete",),
+        "Namespace": ("Active",),
+        "Node": ("Ready",),
+        "PersistentVolumeClaim": ("Bound",),
+        "Pod": ("Ready", "Succeeded"),
+    }
+)
 _SPELLINGS: Final = '"Ready", "condition=Ready=False", "status.state=done" or "jsonpath={.status.state}=done"'
 
 

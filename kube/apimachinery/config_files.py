@@ -7,9 +7,10 @@ counts as absent. So does a zero value in a field of the type ``ZeroIsUnset``.
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from types import NoneType, UnionType
-from typing import Annotated, Any, Final, TypeVar, Union, get_args, get_origin
+from typing import Annotated, Any, Final, Union, get_args, get_origin
 
 import msgspec
+lazy import yaml
 
 from kube.apimachinery import field as validation
 from kube.apimachinery.serializer import ensure_decoder
@@ -20,12 +21,11 @@ from kube.base import text as texts
 from kube.base.errors import PicklableError
 from kube.base.spelling import find_nearest_name
 
-F = TypeVar("F")
 Path = tuple[str | int, ...]
 """The keys and indexes that lead to a value."""
 Decode = Callable[[type, Any], Any]
 """The ``dec_hook`` of msgspec."""
-ZeroIsUnset = Annotated[F, "zero is unset"]
+type ZeroIsUnset[F] = Annotated[F, "zero is unset"]
 """Marks a field with a default that Go does not declare as a pointer, and so writes as "" or 0s if it is unset."""
 
 _ZERO_VALUE: Final = re.compile(r"0|(0+(\.0*)?(ns|us|ms|s|m|h))+")
@@ -37,15 +37,17 @@ _WRONG_TYPE: Final = re.compile(r"Expected `(\w+)[^`]*`, got `(\w+)[^`]*`")
 _LIMIT_ERROR_RE: Final = re.compile(r"Expected `(\w+)` (?:of length )?([<>])= (\d+)")
 _INVALID_ENUM_ERROR_PREFIX: Final = "Invalid enum value "
 _YAML_ERROR_LINE_RE: Final = re.compile(r"yaml: (?:unmarshal errors:\s+)?line (\d+): ")
-_TYPE_DESCRIPTIONS: Final = {
-    "int": "an integer",
-    "float": "a number",
-    "str": "a string",
-    "bool": "true or false",
-    "array": "a list",
-    "object": "a mapping",
-    "null": "nothing",
-}
+_TYPE_DESCRIPTIONS: Final = frozendict(
+    {
+        "int": "an integer",
+        "float": "a number",
+        "str": "a string",
+        "bool": "true or false",
+        "array": "a list",
+        "object": "a mapping",
+        "null": "nothing",
+    }
+)
 
 
 class ConfigFieldError(ValueError):
@@ -100,12 +102,12 @@ class ConfigFile:
         """The document as plain values, for a file that can have several shapes."""
         return self._tree
 
-    def decode(self, form: type[F], decode: Decode | None = None) -> F:
+    def decode[F](self, form: type[F], decode: Decode | None = None) -> F:
         # An empty file counts as an empty list.
         tree = [] if self._tree == {} and get_origin(form) is list else self._tree
         return self.decode_subtree(tree, (), form, decode)
 
-    def decode_versioned_config(self, form: type[F], kind: str, versions: Sequence[str]) -> F:
+    def decode_versioned_config[F](self, form: type[F], kind: str, versions: Sequence[str]) -> F:
         """Decodes a versioned configuration, after checking its kind and apiVersion. These two fields are
         required in a file, but optional in a Python mapping.
         """
@@ -123,7 +125,7 @@ class ConfigFile:
                 raise self.error_at(("kind" if given != kind else "apiVersion",), why)
         return self.decode(form)
 
-    def decode_subtree(self, tree: Any, at: Path, form: type[F], decode: Decode | None = None) -> F:
+    def decode_subtree[F](self, tree: Any, at: Path, form: type[F], decode: Decode | None = None) -> F:
         """Decodes the subtree at path ``at``. Use it when the subtree's type depends on other fields."""
         tree = self._drop_null_fields(tree, at, form)
         try:
@@ -194,7 +196,7 @@ class ConfigFile:
 
 
 def _is_unset_zero(value: Any, form: Any) -> bool:
-    if get_args(form)[1:] != get_args(ZeroIsUnset)[1:] or not isinstance(value, str):
+    if get_origin(form) is not ZeroIsUnset or not isinstance(value, str):
         return False
     return _ZERO_VALUE.fullmatch(value) is not None if get_args(form)[0] is Duration else not value
 
@@ -275,7 +277,7 @@ def suggest_name(given: str, allowed: Sequence[str], what: str) -> str:
 
 def _unwrap_type_annotation(form: Any) -> Any:
     """Returns ``T`` for ``T | None`` and ``Annotated[T, ...]``."""
-    while get_origin(form) in (Annotated, Union, UnionType):
+    while get_origin(form) in (Annotated, Union, UnionType, ZeroIsUnset):
         form = next(each for each in get_args(form) if each is not NoneType)
     return form
 
@@ -309,8 +311,6 @@ def find_line(data: bytes, steps: Path) -> int:
 
 def _locate_value(data: bytes, steps: Path) -> tuple[int, str]:
     """Returns the line of a value, and its source text if it is a scalar."""
-    import yaml  # noqa: PLC0415  # lazy import: rarely needed
-
     loader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
     try:
         node: Any = next(iter(yaml.compose_all(texts.decode_and_normalize_text(data), Loader=loader)), None)

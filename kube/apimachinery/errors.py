@@ -6,8 +6,6 @@ An ApiError converts to and from a failure Status. Callers distinguish errors by
 Source: k8s.io/apimachinery/pkg/api/errors.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final, Literal, Self
 
@@ -44,23 +42,25 @@ CAUSE_UNEXPECTED_RESPONSE: Final = "UnexpectedServerResponse"
 CAUSE_RESOURCE_VERSION_TOO_LARGE: Final = "ResourceVersionTooLarge"
 CAUSE_NAMESPACE_TERMINATING: Final = "NamespaceTerminating"
 
-_HTTP_CODE_BY_REASON: Final = {
-    UNAUTHORIZED: 401,
-    FORBIDDEN: 403,
-    NOT_FOUND: 404,
-    CONFLICT: 409,
-    GONE: 410,
-    INVALID: 422,
-    TIMEOUT: 504,
-    TOO_MANY_REQUESTS: 429,
-    BAD_REQUEST: 400,
-    METHOD_NOT_ALLOWED: 405,
-    NOT_ACCEPTABLE: 406,
-    REQUEST_ENTITY_TOO_LARGE: 413,
-    UNSUPPORTED_MEDIA_TYPE: 415,
-    INTERNAL_ERROR: 500,
-    SERVICE_UNAVAILABLE: 503,
-}
+_HTTP_CODE_BY_REASON: Final = frozendict(
+    {
+        UNAUTHORIZED: 401,
+        FORBIDDEN: 403,
+        NOT_FOUND: 404,
+        CONFLICT: 409,
+        GONE: 410,
+        INVALID: 422,
+        TIMEOUT: 504,
+        TOO_MANY_REQUESTS: 429,
+        BAD_REQUEST: 400,
+        METHOD_NOT_ALLOWED: 405,
+        NOT_ACCEPTABLE: 406,
+        REQUEST_ENTITY_TOO_LARGE: 413,
+        UNSUPPORTED_MEDIA_TYPE: 415,
+        INTERNAL_ERROR: 500,
+        SERVICE_UNAVAILABLE: 503,
+    }
+)
 _KNOWN_REASONS: Final = frozenset(
     (*_HTTP_CODE_BY_REASON, ALREADY_EXISTS, EXPIRED, SERVER_TIMEOUT, STORE_READ_ERROR)
 )
@@ -321,24 +321,28 @@ def not_acceptable(accepted: Iterable[str]) -> ApiError:
     return ApiError(406, NOT_ACCEPTABLE, message)
 
 
-_GENERIC_ERRORS_BY_CODE: Final = {
-    400: (BAD_REQUEST, "the server rejected our request for an unknown reason"),
-    401: (UNAUTHORIZED, "the server has asked for the client to provide credentials"),
-    404: (NOT_FOUND, "the server could not find the requested resource"),
-    405: (METHOD_NOT_ALLOWED, "the server does not allow this method on the requested resource"),
-    409: (CONFLICT, "the server reported a conflict"),
-    422: (INVALID, "the server rejected our request due to an error in our request"),
-    429: (
-        TOO_MANY_REQUESTS,
-        "the server has received too many requests and has asked us to try again later",
-    ),
-    503: (SERVICE_UNAVAILABLE, "the server is currently unable to handle the request"),
-    504: (
-        TIMEOUT,
-        "the server was unable to return a response in the time allotted, but may still be processing the request",
-    ),
-}
-_CODES_WITH_SERVER_MESSAGE: Final = {403: FORBIDDEN, 406: NOT_ACCEPTABLE, 415: UNSUPPORTED_MEDIA_TYPE}
+_GENERIC_ERRORS_BY_CODE: Final = frozendict(
+    {
+        400: (BAD_REQUEST, "the server rejected our request for an unknown reason"),
+        401: (UNAUTHORIZED, "the server has asked for the client to provide credentials"),
+        404: (NOT_FOUND, "the server could not find the requested resource"),
+        405: (METHOD_NOT_ALLOWED, "the server does not allow this method on the requested resource"),
+        409: (CONFLICT, "the server reported a conflict"),
+        422: (INVALID, "the server rejected our request due to an error in our request"),
+        429: (
+            TOO_MANY_REQUESTS,
+            "the server has received too many requests and has asked us to try again later",
+        ),
+        503: (SERVICE_UNAVAILABLE, "the server is currently unable to handle the request"),
+        504: (
+            TIMEOUT,
+            "the server was unable to return a response in the time allotted, but may still be processing the request",
+        ),
+    }
+)
+_CODES_WITH_SERVER_MESSAGE: Final = frozendict(
+    {403: FORBIDDEN, 406: NOT_ACCEPTABLE, 415: UNSUPPORTED_MEDIA_TYPE}
+)
 
 
 def generic_server_response(

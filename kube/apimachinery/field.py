@@ -3,8 +3,6 @@
 Source: k8s.io/apimachinery/pkg/util/validation/field.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import Enum
 from typing import Any, Final
@@ -67,18 +65,20 @@ class FieldErrorType(Enum):
     TYPE_INVALID = "FieldValueTypeInvalid"
 
 
-_ERROR_TYPE_DESCRIPTIONS: Final = {
-    FieldErrorType.NOT_FOUND: "Not found",
-    FieldErrorType.REQUIRED: "Required value",
-    FieldErrorType.DUPLICATE: "Duplicate value",
-    FieldErrorType.INVALID: "Invalid value",
-    FieldErrorType.NOT_SUPPORTED: "Unsupported value",
-    FieldErrorType.FORBIDDEN: "Forbidden",
-    FieldErrorType.TOO_LONG: "Too long",
-    FieldErrorType.TOO_MANY: "Too many",
-    FieldErrorType.INTERNAL: "Internal error",
-    FieldErrorType.TYPE_INVALID: "Invalid value",
-}
+_ERROR_TYPE_DESCRIPTIONS: Final = frozendict(
+    {
+        FieldErrorType.NOT_FOUND: "Not found",
+        FieldErrorType.REQUIRED: "Required value",
+        FieldErrorType.DUPLICATE: "Duplicate value",
+        FieldErrorType.INVALID: "Invalid value",
+        FieldErrorType.NOT_SUPPORTED: "Unsupported value",
+        FieldErrorType.FORBIDDEN: "Forbidden",
+        FieldErrorType.TOO_LONG: "Too long",
+        FieldErrorType.TOO_MANY: "Too many",
+        FieldErrorType.INTERNAL: "Internal error",
+        FieldErrorType.TYPE_INVALID: "Invalid value",
+    }
+)
 _ERROR_TYPES_WITHOUT_VALUE: Final = frozenset(
     {
         FieldErrorType.REQUIRED,

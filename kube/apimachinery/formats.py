@@ -3,8 +3,6 @@
 Semantics: k8s.io/kube-openapi/pkg/validation/strfmt.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Callable, Mapping
@@ -80,7 +78,7 @@ def _is_hostname(text: str) -> bool:
     return fits and _HOSTNAME.fullmatch(plain) is not None
 
 
-_HOSTNAME_CLASS: Final = {"L": "a", "S": "0"}
+_HOSTNAME_CLASS: Final = frozendict({"L": "a", "S": "0"})
 
 
 def _is_ip_address(text: str, mark: str, leading_zeros: bool) -> bool:
@@ -160,16 +158,18 @@ _UNITS: Final = _NANOSECOND | {
     "w": 7 * 24 * _NANOSECOND["h"],
     "wk": 7 * 24 * _NANOSECOND["h"],
 }
-_UNIT_PREFIXES: Final = {
-    "nano": "ns",
-    "micro": "us",
-    "milli": "ms",
-    "sec": "s",
-    "min": "m",
-    "hour": "h",
-    "day": "d",
-    "week": "w",
-}
+_UNIT_PREFIXES: Final = frozendict(
+    {
+        "nano": "ns",
+        "micro": "us",
+        "milli": "ms",
+        "sec": "s",
+        "min": "m",
+        "hour": "h",
+        "day": "d",
+        "week": "w",
+    }
+)
 _NUMBER_AND_UNIT_RE: Final = re.compile("(?<![0-9])([0-9]++)[\t\n\f\r ]*([A-Za-z\u00b5]+)")
 
 
@@ -198,34 +198,36 @@ _LONG_NAME_VALIDATOR: Final = _make_regex_validator(rf"{_SHORT_NAME}(?:\.{_SHORT
 _SHORT_NAME_VALIDATOR: Final = _make_regex_validator(_SHORT_NAME)
 _SSN: Final = _make_regex_validator("[0-9]{3}[- ]?[0-9]{2}[- ]?[0-9]{4}")
 
-FORMATS: Final[Mapping[str, Callable[[str], bool]]] = {
-    "bsonobjectid": _make_regex_validator(rf"{_HEX}{{24}}"),
-    "byte": _make_regex_validator(
-        "(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{4})"
-    ),
-    "cidr": _is_cidr,
-    "creditcard": _is_credit_card,
-    "date": is_date,
-    "datetime": _is_date_time,
-    "duration": partial(_is_parsable, parse_duration),
-    "email": _is_email,
-    "hexcolor": _make_regex_validator(rf"#?(?:{_HEX}{{3}}|{_HEX}{{6}})"),
-    "hostname": _is_hostname,
-    "ipv4": lambda text: _is_ip_address(text, ".", leading_zeros=True),
-    "ipv6": lambda text: _is_ip_address(text, ":", leading_zeros=False),
-    "isbn": lambda text: _is_isbn10(text) or _is_isbn13(text),
-    "isbn10": _is_isbn10,
-    "isbn13": _is_isbn13,
-    "k8slongname": lambda text: len(text) <= 253 and _LONG_NAME_VALIDATOR(text),
-    "k8sshortname": lambda text: len(text) <= 63 and _SHORT_NAME_VALIDATOR(text),
-    "mac": _is_mac,
-    "password": lambda _: True,
-    "rgbcolor": _make_regex_validator(rf"rgb\({_BYTE},{_BYTE},{_BYTE}\)"),
-    "ssn": lambda text: len(text) == 11 and _SSN(text),
-    "uri": partial(_is_parsable, parse_request_uri),
-    "uuid": _uuid_validator(),
-    "uuid3": _uuid_validator("3"),
-    "uuid4": _uuid_validator("4", "[89abAB]"),
-    "uuid5": _uuid_validator("5", "[89abAB]"),
-}
+FORMATS: Final[Mapping[str, Callable[[str], bool]]] = frozendict(
+    {
+        "bsonobjectid": _make_regex_validator(rf"{_HEX}{{24}}"),
+        "byte": _make_regex_validator(
+            "(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{4})"
+        ),
+        "cidr": _is_cidr,
+        "creditcard": _is_credit_card,
+        "date": is_date,
+        "datetime": _is_date_time,
+        "duration": partial(_is_parsable, parse_duration),
+        "email": _is_email,
+        "hexcolor": _make_regex_validator(rf"#?(?:{_HEX}{{3}}|{_HEX}{{6}})"),
+        "hostname": _is_hostname,
+        "ipv4": lambda text: _is_ip_address(text, ".", leading_zeros=True),
+        "ipv6": lambda text: _is_ip_address(text, ":", leading_zeros=False),
+        "isbn": lambda text: _is_isbn10(text) or _is_isbn13(text),
+        "isbn10": _is_isbn10,
+        "isbn13": _is_isbn13,
+        "k8slongname": lambda text: len(text) <= 253 and _LONG_NAME_VALIDATOR(text),
+        "k8sshortname": lambda text: len(text) <= 63 and _SHORT_NAME_VALIDATOR(text),
+        "mac": _is_mac,
+        "password": lambda _: True,
+        "rgbcolor": _make_regex_validator(rf"rgb\({_BYTE},{_BYTE},{_BYTE}\)"),
+        "ssn": lambda text: len(text) == 11 and _SSN(text),
+        "uri": partial(_is_parsable, parse_request_uri),
+        "uuid": _uuid_validator(),
+        "uuid3": _uuid_validator("3"),
+        "uuid4": _uuid_validator("4", "[89abAB]"),
+        "uuid5": _uuid_validator("5", "[89abAB]"),
+    }
+)
 """Maps each format name, without dashes, to its validator."""

@@ -1,7 +1,5 @@
 """Python versions of Go's `%q` and `%v` format verbs, for use in error messages."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from decimal import Decimal

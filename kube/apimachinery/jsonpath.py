@@ -4,8 +4,6 @@
 Source of the syntax and its oddities: k8s.io/client-go/util/jsonpath.
 """
 
-from __future__ import annotations
-
 import operator
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence

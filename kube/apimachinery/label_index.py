@@ -4,11 +4,9 @@ They return candidates, which include all matches. The caller still has to match
 """
 
 from collections.abc import Hashable, Iterable
-from typing import TypeVar
 
 from kube.apimachinery.labels import DOUBLE_EQUALS, EQUALS, IN, Labels, Selector
 
-K = TypeVar("K", bound=Hashable)
 _Label = tuple[str, str]
 _NO_LABEL: _Label = ("", "")
 
@@ -43,7 +41,7 @@ class _KeysByLabel[K: Hashable]:
         return sum(len(self._buckets.get(label, ())) for label in labels)
 
 
-class LabelIndex(_KeysByLabel[K]):
+class LabelIndex[K: Hashable](_KeysByLabel[K]):
     """Finds the objects that a selector may match."""
 
     def add(self, key: K, labels: Labels) -> None:
@@ -58,7 +56,7 @@ class LabelIndex(_KeysByLabel[K]):
         return self._find(required) if required else None
 
 
-class SelectorIndex(_KeysByLabel[K]):
+class SelectorIndex[K: Hashable](_KeysByLabel[K]):
     """Finds the selectors that may match an object."""
 
     def __init__(self) -> None:

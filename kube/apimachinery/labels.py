@@ -4,8 +4,6 @@ Grammar, errors and canonical form: k8s.io/apimachinery/pkg/labels. LabelSelecto
 of meta/v1.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import Final
@@ -31,13 +29,15 @@ _BINARY_OPERATORS: Final = (IN, NOT_IN, EQUALS, DOUBLE_EQUALS, NOT_EQUALS, GREAT
 _OPERATORS: Final = (*_BINARY_OPERATORS, EXISTS, DOES_NOT_EXIST)
 _ONE_OF: Final = frozenset((IN, EQUALS, DOUBLE_EQUALS))
 _NONE_OF: Final = frozenset((NOT_IN, NOT_EQUALS))
-_SYMBOL_BY_OPERATOR: Final = {
-    EQUALS: "=",
-    DOUBLE_EQUALS: "==",
-    NOT_EQUALS: "!=",
-    GREATER_THAN: ">",
-    LESS_THAN: "<",
-}
+_SYMBOL_BY_OPERATOR: Final = frozendict(
+    {
+        EQUALS: "=",
+        DOUBLE_EQUALS: "==",
+        NOT_EQUALS: "!=",
+        GREATER_THAN: ">",
+        LESS_THAN: "<",
+    }
+)
 
 Labels = Mapping[str, str]
 
@@ -221,7 +221,9 @@ def selector_from_set(labels: Labels) -> Selector:
     )
 
 
-_OPERATOR_BY_API_NAME: Final = {"In": IN, "NotIn": NOT_IN, "Exists": EXISTS, "DoesNotExist": DOES_NOT_EXIST}
+_OPERATOR_BY_API_NAME: Final = frozendict(
+    {"In": IN, "NotIn": NOT_IN, "Exists": EXISTS, "DoesNotExist": DOES_NOT_EXIST}
+)
 
 
 def from_label_selector(selector: LabelSelector | None) -> Selector:
@@ -290,15 +292,17 @@ def parse_label_selector(text: str) -> Selector:
 
 _KEYWORDS: Final = (IN, NOT_IN)
 _RESERVED_TOKENS: Final = frozenset({*_KEYWORDS, "==", "!=", "=", "!", ">", "<", "(", ")", ","})
-_OPERATOR_BY_SYMBOL: Final = {
-    "in": IN,
-    "notin": NOT_IN,
-    "=": EQUALS,
-    "==": DOUBLE_EQUALS,
-    "!=": NOT_EQUALS,
-    ">": GREATER_THAN,
-    "<": LESS_THAN,
-}
+_OPERATOR_BY_SYMBOL: Final = frozendict(
+    {
+        "in": IN,
+        "notin": NOT_IN,
+        "=": EQUALS,
+        "==": DOUBLE_EQUALS,
+        "!=": NOT_EQUALS,
+        ">": GREATER_THAN,
+        "<": LESS_THAN,
+    }
+)
 _TOKEN: Final = re.compile(r"[=!]=|[=!><(),]|[^=!><(), \t\r\n]+")
 _END: Final = ""
 _IDENTIFIER: Final = "identifier"

@@ -4,8 +4,6 @@ Each validator returns a tuple of error messages, which is empty if the value is
 k8s.io/apimachinery/pkg/util/validation, pkg/api/validate/content and pkg/api/validation.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Final

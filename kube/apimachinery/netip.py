@@ -4,8 +4,6 @@ Python's `ipaddress` does the parsing, since it accepts the same input as Go. Th
 messages.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from ipaddress import IPv4Address, IPv6Address, ip_address

@@ -3,14 +3,19 @@
 from typing import Any, Final
 
 from kube.apimachinery.meta.struct import ApiStruct
+lazy from kube.apimachinery.json.text import parse_json
+lazy from kube.apimachinery.serializer import encode
+lazy from kube.apimachinery.yaml import writer
 
 _HIDDEN: Final = "(hidden)"
-_CREDENTIALS: Final = {
-    # kubectl and other tools copy a Secret's data into its annotations.
-    "Secret": (("data",), ("stringData",), ("metadata", "annotations")),
-    "TokenRequest": (("status", "token"),),
-    "TokenReview": (("spec", "token"),),
-}
+_CREDENTIALS: Final = frozendict(
+    {
+        # kubectl and other tools copy a Secret's data into its annotations.
+        "Secret": (("data",), ("stringData",), ("metadata", "annotations")),
+        "TokenRequest": (("status", "token"),),
+        "TokenReview": (("spec", "token"),),
+    }
+)
 """The paths whose values are hidden, by kind. A notebook saves its output, and is often shared."""
 
 
@@ -24,10 +29,6 @@ def install_yaml_display() -> None:
 def _display_as_yaml(obj: ApiStruct, **_: object) -> dict[str, str] | None:
     """Returns None for a part of an object, or an invalid one. IPython then shows its ``repr``."""
     # Lazy imports: every program imports this module, and PyYAML alone takes 20 ms.
-    from kube.apimachinery.json.text import parse_json  # noqa: PLC0415  # see above
-    from kube.apimachinery.serializer import encode  # noqa: PLC0415  # see above
-    from kube.apimachinery.yaml import writer  # noqa: PLC0415  # see above
-
     if not (hasattr(obj, "kind") and hasattr(getattr(obj, "metadata", None), "name")):
         return None
     try:

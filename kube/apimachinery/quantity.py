@@ -7,8 +7,6 @@ upstream preserves, such as `1.125` and `1E3`.
 Semantics: k8s.io/apimachinery/pkg/api/resource.
 """
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 from enum import Enum
@@ -46,14 +44,16 @@ class QuantityFormat(Enum):
     DECIMAL_EXPONENT = "DecimalExponent"
 
 
-_DECIMAL: Final = {"n": -9, "u": -6, "m": -3, "": 0, "k": 3, "M": 6, "G": 9, "T": 12, "P": 15, "E": 18}
-_BINARY: Final = {"Ki": 10, "Mi": 20, "Gi": 30, "Ti": 40, "Pi": 50, "Ei": 60}
-_DECIMAL_SUFFIX: Final = {exponent: suffix for suffix, exponent in _DECIMAL.items()}
+_DECIMAL: Final = frozendict(
+    {"n": -9, "u": -6, "m": -3, "": 0, "k": 3, "M": 6, "G": 9, "T": 12, "P": 15, "E": 18}
+)
+_BINARY: Final = frozendict({"Ki": 10, "Mi": 20, "Gi": 30, "Ti": 40, "Pi": 50, "Ei": 60})
+_DECIMAL_SUFFIX: Final = frozendict({exponent: suffix for suffix, exponent in _DECIMAL.items()})
 _BINARY_SUFFIX: Final = ("", *_BINARY)
 
 
 _MAX_DIGITS: Final = 18
-_MAX_BINARY_DIGITS: Final = {"Ki": 11, "Mi": 8, "Gi": 5, "Ti": 2}
+_MAX_BINARY_DIGITS: Final = frozendict({"Ki": 11, "Mi": 8, "Gi": 5, "Ti": 2})
 """For each binary suffix, the most digits that a quantity can have and still be printed as the user wrote it.
 """
 

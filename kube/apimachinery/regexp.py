@@ -10,6 +10,8 @@ from itertools import accumulate, chain
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
+lazy import re2
+
 from kube.apimachinery import regexp_interpreter as interpreter
 from kube.apimachinery.regexp_classes import (
     REPETITION,
@@ -34,16 +36,18 @@ _MAX_OPTIONAL_REPETITIONS: Final = 2_000
 """The most optional repetitions that RE2 is given unchanged. `?` counts as 1, and `{0,9}` as 9."""
 _OPTIONAL_REPETITION_RE: Final = re.compile(r"\?|,([0-9]{1,4})\}")
 _NAMED_GROUP: Final = re.compile(r"\(\?P?<\w+>", re.ASCII)
-_GO_ERROR_MESSAGES: Final[Mapping[str, str]] = {
-    "bad repetition operator": "invalid nested repetition operator",
-    "invalid named capture group": "invalid named capture",
-    "invalid perl operator": "invalid or unsupported Perl syntax",
-    "invalid repetition size": "invalid repeat count",
-    "missing )": _UNCLOSED_GROUP_MESSAGE,
-    "missing ]": "missing closing ]",
-    "no argument for repetition operator": "missing argument to repetition operator",
-    "trailing \\": "trailing backslash at end of expression",
-}
+_GO_ERROR_MESSAGES: Final[Mapping[str, str]] = frozendict(
+    {
+        "bad repetition operator": "invalid nested repetition operator",
+        "invalid named capture group": "invalid named capture",
+        "invalid perl operator": "invalid or unsupported Perl syntax",
+        "invalid repetition size": "invalid repeat count",
+        "missing )": _UNCLOSED_GROUP_MESSAGE,
+        "missing ]": "missing closing ]",
+        "no argument for repetition operator": "missing argument to repetition operator",
+        "trailing \\": "trailing backslash at end of expression",
+    }
+)
 
 
 class RegexpError(ValueError):
@@ -212,8 +216,6 @@ def _separate_adjacent_repetitions(pattern: str) -> str:
 
 def _compile_re2_program(pattern: str) -> Any:
     """Compiles the pattern with RE2. Raises RegexpError or PatternTooLargeError."""
-    import re2  # noqa: PLC0415  # lazy import: RE2 takes 2 MB, and most clusters don't need it
-
     for max_bytes in _MEMORY_LIMITS:
         options = re2.Options()
         options.log_errors = False

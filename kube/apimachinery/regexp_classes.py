@@ -54,13 +54,15 @@ _ALIASES: Final = dict(
     symbol=S titlecaseletter=Lt unassigned=Cn uppercaseletter=Lu signwriting=SignWriting
     """.split()  # noqa: SIM905  # easier to read than a list of strings
 )
-_RE2_CLASS_REPLACEMENTS: Final = {
-    "Ascii": r"[\x00-\x7f]",
-    "Assigned": r"[\pL\pM\pN\pP\pS\pZ\pC]",
-    "C": r"[^\pL\pM\pN\pP\pS\pZ]",  # RE2's own \pC omits unassigned code points
-    "Cn": r"[^\pL\pM\pN\pP\pS\pZ\pC]",
-    "Lc": r"[\p{Lu}\p{Ll}\p{Lt}]",
-}
+_RE2_CLASS_REPLACEMENTS: Final = frozendict(
+    {
+        "Ascii": r"[\x00-\x7f]",
+        "Assigned": r"[\pL\pM\pN\pP\pS\pZ\pC]",
+        "C": r"[^\pL\pM\pN\pP\pS\pZ]",  # RE2's own \pC omits unassigned code points
+        "Cn": r"[^\pL\pM\pN\pP\pS\pZ\pC]",
+        "Lc": r"[\p{Lu}\p{Ll}\p{Lt}]",
+    }
+)
 
 
 class PatternTooLargeError(Exception):

@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from kube.apimachinery.regexp_classes import REPETITION, PatternTooLargeError
 
-_QUANTIFIER_BOUNDS: Final = {"*": (0, -1), "+": (1, -1), "?": (0, 1)}
+_QUANTIFIER_BOUNDS: Final = frozendict({"*": (0, -1), "+": (1, -1), "?": (0, 1)})
 _MAX_SIZE: Final = (128 << 20) // 40
 _MAX_DEPTH: Final = 1000
 """The maximum nesting depth of a pattern, the same as in Go's regexp package."""

@@ -4,8 +4,6 @@
 run time, their values are ordinary strings in canonical form.
 """
 
-from __future__ import annotations
-
 
 class TypingOnlyStrMetaclass(type):
     """A metaclass for `str` subclasses that exist only for type checking. Their values are plain strings."""

@@ -5,8 +5,6 @@ Valid bodies only need msgspec's decoder. Bodies that it rejects are decoded aga
 Sources: k8s.io/apimachinery/pkg/runtime/serializer/json, sigs.k8s.io/json. Field validation: KEP-2885.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import cache, partial
 from typing import Any, Final

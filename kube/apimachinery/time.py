@@ -3,8 +3,6 @@
 Semantics: k8s.io/apimachinery/pkg/apis/meta/v1 (Time, MicroTime, Duration) and Go's `time` package.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 from math import inf
@@ -173,11 +171,13 @@ def _out_of_range_error(text: str, match: re.Match[str]) -> TimeError:
 
 
 _LAYOUT_ELEMENT_RE: Final = re.compile(r"2006|01|02|15|04|05|\.000000|Z07:00|[-T:]")
-_ELEMENT_PATTERN: Final = {
-    "2006": re.compile(r"[0-9]{4}", re.ASCII),
-    ".000000": re.compile(r"\.[0-9]{6}(?![0-9])", re.ASCII),
-    "Z07:00": re.compile(r"Z|[+-][0-9]{2}:[0-9]{2}", re.ASCII),
-}
+_ELEMENT_PATTERN: Final = frozendict(
+    {
+        "2006": re.compile(r"[0-9]{4}", re.ASCII),
+        ".000000": re.compile(r"\.[0-9]{6}(?![0-9])", re.ASCII),
+        "Z07:00": re.compile(r"Z|[+-][0-9]{2}:[0-9]{2}", re.ASCII),
+    }
+)
 _TWO_DIGITS: Final = re.compile(r"[0-9]{2}", re.ASCII)
 _ANY_FRACTION: Final = re.compile(r"\.[0-9]+", re.ASCII)
 
@@ -236,16 +236,18 @@ def micro_time_from_unix_seconds(seconds: float) -> MicroTime:
     return f"{_from_whole_seconds(whole)[:-1]}.{str(micros + 1_000_000)[1:]}Z"  # type: ignore[return-value]  # cast() is slow
 
 
-_NANOSECONDS_PER_UNIT: Final = {
-    "ns": 1,
-    "us": 10**3,
-    "\u00b5s": 10**3,
-    "\u03bcs": 10**3,
-    "ms": 10**6,
-    "s": 10**9,
-    "m": 60 * 10**9,
-    "h": 3600 * 10**9,
-}
+_NANOSECONDS_PER_UNIT: Final = frozendict(
+    {
+        "ns": 1,
+        "us": 10**3,
+        "\u00b5s": 10**3,
+        "\u03bcs": 10**3,
+        "ms": 10**6,
+        "s": 10**9,
+        "m": 60 * 10**9,
+        "h": 3600 * 10**9,
+    }
+)
 _NUMBER_AND_UNIT_RE: Final = re.compile(r"([0-9]*)(\.[0-9]*)?([^0-9.]*)", re.ASCII)
 _MAX_INT64: Final = 2**63 - 1
 

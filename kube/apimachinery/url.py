@@ -3,8 +3,6 @@
 Go works on bytes. Here, invalid UTF-8 bytes are represented as surrogates (surrogateescape).
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple, NoReturn
 from urllib.parse import unquote

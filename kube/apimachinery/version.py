@@ -5,8 +5,6 @@ These types are used as dict keys. The types with the same names in `meta.v1` ar
 Source: k8s.io/apimachinery/pkg/runtime/schema.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final, Self
 
@@ -84,7 +82,7 @@ class GroupVersionKind(msgspec.Struct, frozen=True, order=True):
 
 
 _VERSION: Final = re.compile("v([0-9]+)(?:(alpha|beta)([0-9]+))?")
-_STABILITY: Final = {"alpha": 0, "beta": 1, None: 2}
+_STABILITY: Final = frozendict({"alpha": 0, "beta": 1, None: 2})
 
 
 def version_priority(version: str) -> tuple[int, int, int, str]:

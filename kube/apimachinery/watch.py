@@ -3,8 +3,6 @@
 Source: k8s.io/apimachinery/pkg/watch. On the wire an event is `meta.v1.WatchEvent`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final, Literal, NoReturn
 
 import msgspec

@@ -1,7 +1,7 @@
 """Sets up the API server's authentication and authorization."""
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from msgspec.structs import replace
 
@@ -46,9 +46,12 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
 from kube.client.typed import TypedClient
-
-if TYPE_CHECKING:
-    from kube.apiserver.webhook.client import WebhookClient
+lazy from kube.apiserver.authentication.oidc import OidcAuthenticator
+lazy from kube.apiserver.authentication.webhook_tokens import WebhookTokenAuthenticator
+lazy from kube.apiserver.authorization.webhook import WebhookAuthorizer
+lazy from kube.apiserver.followed_file import reload_on_change
+lazy from kube.apiserver.webhook.client import WebhookClient
+lazy from kube.apiserver.webhook.review import ReviewWebhookClient
 
 
 class AuthnAuthzStack:
@@ -66,7 +69,7 @@ class AuthnAuthzStack:
         options: ServerOptions,
         *,
         service_account_key: bytes,
-        client: "Callable[[], WebhookClient]",
+        client: Callable[[], WebhookClient],
         clock: Clock,
         metrics: Metrics,
         has_gangs: bool = False,
@@ -147,8 +150,6 @@ class AuthnAuthzStack:
         """Starts tasks that reload the authentication and authorization configuration files when they change."""
         if self._authentication.changes is None and self._authorization.changes is None:
             return
-        from kube.apiserver.followed_file import reload_on_change  # noqa: PLC0415  # lazy import: most servers have no configuration files to reload
-
         clock, metrics = self._clock, self._metrics
         if (issuers := self._authentication.changes) is not None:
             following = reload_on_change(
@@ -165,8 +166,6 @@ class AuthnAuthzStack:
         If an issuer's keys can't be fetched, this raises ConnectionError and keeps the old configuration. Otherwise a
         mistyped issuer URL would lock out that issuer's users.
         """
-        from kube.apiserver.authentication.oidc import OidcAuthenticator  # noqa: PLC0415  # lazy import: imports CEL
-
         if found.anonymous != self._authentication.configuration.anonymous:
             raise ConfigurationError("anonymous: Forbidden: changed from initial configuration file")
         reloaded = replace(self._authentication, configuration=found)
@@ -196,9 +195,6 @@ class AuthnAuthzStack:
 
     def _build_authorizer(self, mode: str, webhooks: Iterator[WebhookAuthorization]) -> Authorizer:
         if mode == "Webhook":
-            from kube.apiserver.authorization.webhook import WebhookAuthorizer  # noqa: PLC0415  # lazy import: rarely needed
-            from kube.apiserver.webhook.review import ReviewWebhookClient  # noqa: PLC0415  # lazy import: rarely needed
-
             webhook = next(webhooks)
             reviewer = ReviewWebhookClient(
                 webhook.webhook, "authorization.k8s.io", "SubjectAccessReview", self._client, self._clock
@@ -225,15 +221,10 @@ class AuthnAuthzStack:
         receives tokens that no other authenticator accepts.
         """
         for config in options.configuration.jwt:
-            from kube.apiserver.authentication.oidc import OidcAuthenticator  # noqa: PLC0415  # lazy import: imports CEL
-
             yield OidcAuthenticator(
                 config, options.oidc_signing_algorithms, self._client, get_non_jumping_clock(self._clock)
             )
         if options.webhook is not None:
-            from kube.apiserver.authentication.webhook_tokens import WebhookTokenAuthenticator  # noqa: PLC0415  # lazy import: rarely needed
-            from kube.apiserver.webhook.review import ReviewWebhookClient  # noqa: PLC0415  # lazy import: rarely needed
-
             reviewer = ReviewWebhookClient(
                 options.webhook, "authentication.k8s.io", "TokenReview", self._client, self._clock
             )

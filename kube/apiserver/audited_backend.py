@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from urllib.parse import quote, urlencode
 
 from multidict import CIMultiDict
@@ -26,9 +26,7 @@ from kube.base.unpatched import asyncio
 from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.client.http.codec import METHODS, encode_query
 from kube.client.interface import ApiRequest, Patch, WatchHandle
-
-if TYPE_CHECKING:
-    from kube.apiserver.audit.events import Auditor, AuditRecord
+lazy from kube.apiserver.audit.events import Auditor, AuditRecord
 
 _IN_PROCESS_SOURCE_IP: Final = "127.0.0.1"
 
@@ -36,7 +34,7 @@ _IN_PROCESS_SOURCE_IP: Final = "127.0.0.1"
 class AuditedBackend:
     """A Backend wrapper that writes each request to the audit log."""
 
-    def __init__(self, backend: DirectBackend, auditor: "Auditor", rng: SeededRandom) -> None:
+    def __init__(self, backend: DirectBackend, auditor: Auditor, rng: SeededRandom) -> None:
         self._backend = backend
         self._auditor = auditor
         self._rng = rng
@@ -76,7 +74,7 @@ class AuditedBackend:
 
     def _begin_audit_record(
         self, request: ApiRequest, user: UserInfo, manager: str = ""
-    ) -> "AuditRecord | None":
+    ) -> AuditRecord | None:
         agent = f"{manager or field_manager_for_user(user)}/{KUBERNETES_GIT_VERSION}"
         posted = request.verb == "create" and not request.subresource
         path = request.resource.path(request.namespace, "" if posted else request.name, request.subresource)
@@ -96,7 +94,7 @@ class AuditedBackend:
         return record
 
     @contextmanager
-    def _capture_outcome_in_audit_record(self, record: "AuditRecord") -> Iterator[RequestTelemetry]:
+    def _capture_outcome_in_audit_record(self, record: AuditRecord) -> Iterator[RequestTelemetry]:
         """Collects admission annotations in the audit record, and logs any exception as the response."""
         try:
             yield RequestTelemetry(record.annotations)
@@ -111,7 +109,7 @@ class AuditedBackend:
             raise
 
 
-def _record_request_body(record: "AuditRecord", request: ApiRequest) -> None:
+def _record_request_body(record: AuditRecord, request: ApiRequest) -> None:
     body = request.body
     if isinstance(body, Patch):
         record.set_request_patch(body)

@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.reload_metrics import ReloadMetrics
@@ -12,9 +12,7 @@ from kube.base.logging import USER, Checked, get_logger
 from kube.base.metrics import Metrics
 from kube.health.evidence import LastCall
 
-T = TypeVar("T")
-
-Changes = Callable[[], T | None]
+type Changes[T] = Callable[[], T | None]
 """Returns a file's newly parsed content, or None if it has not changed. Raises ConfigurationError or OSError."""
 
 _POLL_SECONDS: Final = 1.0

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import cache, partial
 from ipaddress import ip_network
-from typing import TYPE_CHECKING
+lazy import ssl
 
 from kube.api.discovery import DiscoveryDocuments
 from kube.api.releases.features import LATEST
@@ -97,36 +97,20 @@ from kube.base.clock import Clock, get_non_jumping_clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
-from kube.base.on_demand import LazyModule, LazyObject
+from kube.base.on_demand import LazyObject
 from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
 from kube.store.errors import StoreError
 from kube.store.kv import Store
-
-if TYPE_CHECKING:
-    import ssl
-
-    from kube.api.openapi import documents as openapi_documents
-    from kube.apiserver import audited_backend, resource_metrics, traces
-    from kube.apiserver.aggregator import host_metrics
-    from kube.apiserver.apiextensions import conversion_webhook, serving
-    from kube.apiserver.audit import factory as audit
-    from kube.apiserver.audit.events import Auditor
-    from kube.apiserver.endpoints import openapi
-    from kube.apiserver.storage import encryption_configuration
-    from kube.apiserver.testbench import routes as bench_routes
-else:
-    audit = LazyModule("kube.apiserver.audit.factory")
-    audited_backend = LazyModule("kube.apiserver.audited_backend")
-    traces = LazyModule("kube.apiserver.traces")
-    encryption_configuration = LazyModule("kube.apiserver.storage.encryption_configuration")
-    host_metrics = LazyModule("kube.apiserver.aggregator.host_metrics")
-    resource_metrics = LazyModule("kube.apiserver.resource_metrics")
-    bench_routes = LazyModule("kube.apiserver.testbench.routes")
-    openapi_documents = LazyModule("kube.api.openapi.documents")
-    openapi = LazyModule("kube.apiserver.endpoints.openapi")
-    conversion_webhook = LazyModule("kube.apiserver.apiextensions.conversion_webhook")
-    serving = LazyModule("kube.apiserver.apiextensions.serving")
+lazy from kube.api.openapi import documents as openapi_documents
+lazy from kube.apiserver import audited_backend, resource_metrics, traces
+lazy from kube.apiserver.aggregator import host_metrics
+lazy from kube.apiserver.apiextensions import conversion_webhook, serving
+lazy from kube.apiserver.audit import factory as audit
+lazy from kube.apiserver.audit.events import Auditor
+lazy from kube.apiserver.endpoints import openapi
+lazy from kube.apiserver.storage import encryption_configuration
+lazy from kube.apiserver.testbench import routes as bench_routes
 
 
 class ApiServerInstance:
@@ -325,7 +309,7 @@ class ApiServerInstance:
             ),
         )
 
-    def _create_crd_installer(self) -> "serving.CrdInstaller":
+    def _create_crd_installer(self) -> serving.CrdInstaller:
         return serving.CrdInstaller(
             self.registry,
             self.factory,
@@ -572,7 +556,7 @@ class ApiServerInstance:
             filters, router.dispatch, stopwatch=access_metrics.stopwatch, rng=self._rng, causes=self._causes
         )
 
-    def _create_http_server(self) -> "server.Server":
+    def _create_http_server(self) -> server.Server:
         options = self.options
         services = self.stores["apiregistration.k8s.io", "apiservices"].storage
         server_metrics.add_server_metrics(self.metrics, services, self.factory.object_counts)
@@ -597,7 +581,7 @@ class ApiServerInstance:
             chain.handle, host=options.host, port=options.port, tls=context, max_streams=max_streams
         )
 
-    def _create_tls_context(self, pair: KeyPair) -> "ssl.SSLContext":
+    def _create_tls_context(self, pair: KeyPair) -> ssl.SSLContext:
         authentication, http2 = self.options.authentication, not self.options.tuning.disable_http2_serving
         proxies = authentication.request_header
         client_cas = self._client_authorities + (proxies.client_ca if proxies else b"")
@@ -607,7 +591,7 @@ class ApiServerInstance:
             tls.skip_client_cert_date_check(context)
         return context
 
-    def _create_openapi_handler(self) -> "openapi.OpenAPIHandler":
+    def _create_openapi_handler(self) -> openapi.OpenAPIHandler:
         documents = openapi_documents.OpenAPIDocumentBuilder(self.table, self.options.features)
         return openapi.OpenAPIHandler(documents, self._aggregator.documents)
 

@@ -5,7 +5,7 @@ Every cluster runs this module. The other test helpers are in ``testbench``, whi
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError
@@ -23,8 +23,6 @@ from kube.apiserver.request_log import IN_PROCESS_AGENT, WRITES, LoggedRequest, 
 from kube.apiserver.storage.interface import EventSink, ListResult, StoredEvent
 from kube.client.interface import ApiRequest, WatchHandle
 from kube.health.refusals import Refusals
-
-T = TypeVar("T")
 
 Route = Callable[[dict[str, str], bytes], Awaitable[object]]
 """A handler for an HTTP route below /testbench/. It takes the query and body, and returns a string or a
@@ -100,7 +98,7 @@ class InterceptedWatch:
     __slots__ = ("_open", "call", "handle", "sink")
 
     def __init__(
-        self, call: InterceptedCall, sink: EventSink, open_watches: "dict[InterceptedWatch, None]"
+        self, call: InterceptedCall, sink: EventSink, open_watches: dict[InterceptedWatch, None]
     ) -> None:
         self.call = call
         self.sink: EventSink = sink
@@ -126,7 +124,7 @@ class InterceptedWatch:
 class FaultInjector(Protocol):
     """Injects faults into requests. Implemented by ``testbench.faults.Faults``."""
 
-    async def disturb(
+    async def disturb[T](
         self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: InterceptedWatch | None
     ) -> T: ...
 
@@ -270,7 +268,7 @@ class InterceptedBackend:
         observation.is_logged = True
         return InterceptedCall(request, user.username, observation.agent)
 
-    async def _run_with_faults(
+    async def _run_with_faults[T](
         self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: InterceptedWatch | None
     ) -> T:
         interceptor, status = self._interceptor, 0

@@ -26,12 +26,14 @@ from kube.base.concurrency.cost import IS_LENGTHY
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS, run_outside_process
 from kube.client.interface import ApiRequest, ObjectList, WatchHandle, WatchSink
 
-_BINARY_NAME_BY_USER: Final = {
-    APISERVER: "kube-apiserver",
-    CONTROLLER_MANAGER: "kube-controller-manager",
-    PROXY: "kube-proxy",
-    SCHEDULER: "kube-scheduler",
-}
+_BINARY_NAME_BY_USER: Final = frozendict(
+    {
+        APISERVER: "kube-apiserver",
+        CONTROLLER_MANAGER: "kube-controller-manager",
+        PROXY: "kube-proxy",
+        SCHEDULER: "kube-scheduler",
+    }
+)
 """Maps each component's username to the name of its upstream binary."""
 
 
@@ -100,7 +102,7 @@ class _LocalWatch:
 
     __slots__ = ("_handle", "_over", "_sink", "_watches")
 
-    def __init__(self, watches: "dict[_LocalWatch, None]", sink: WatchSink) -> None:
+    def __init__(self, watches: dict[_LocalWatch, None], sink: WatchSink) -> None:
         self._watches = watches
         self._sink = sink
         self._handle: WatchHandle | None = None

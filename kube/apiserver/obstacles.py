@@ -3,7 +3,7 @@ still pending.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError, is_already_exists, is_conflict, is_not_found
@@ -12,8 +12,6 @@ from kube.apiserver.registry.rest import Result
 from kube.apiserver.storage.interface import EventSink
 from kube.client.interface import ApiRequest, WatchHandle
 from kube.store.errors import StoreError, StoreErrorCode, TooManyRequestsError
-
-T = TypeVar("T")
 
 Concerns = Callable[[ApiRequest], bool]
 
@@ -54,7 +52,7 @@ class FailureTrackingBackend:
     async def connect(self, request: ApiRequest, user: UserInfo, path: str = "") -> Any:
         return await self.backend.connect(request, user, path)
 
-    async def _track_request(self, request: ApiRequest, response: Awaitable[T]) -> T:
+    async def _track_request[T](self, request: ApiRequest, response: Awaitable[T]) -> T:
         self._open[response] = request
         try:
             result = await response

@@ -1,7 +1,6 @@
 """The configuration options of an API server."""
 
 from collections.abc import Awaitable, Callable, Mapping
-from typing import TYPE_CHECKING
 
 from msgspec import Struct, field
 
@@ -15,14 +14,12 @@ from kube.apiserver.http.address import NetworkListener
 from kube.apiserver.registry.component_status import Checks
 from kube.apiserver.storage.lease_manager import MAX_OBJECTS_WITH_TTL
 from kube.apiserver.tuning import Tuning
-
-if TYPE_CHECKING:
-    from kube.apiserver.admission.plugins.kwok_stages import CheckStage
-    from kube.apiserver.admission.plugins.simulated_exits import SimulatedExits
-    from kube.apiserver.audit.options import AuditOptions
-    from kube.apiserver.backend.verbs import VerbDispatcher
-    from kube.apiserver.external_metrics import MetricFunction
-    from kube.client.skipped_renewals import SkippedRenewals
+lazy from kube.apiserver.admission.plugins.kwok_stages import CheckStage
+lazy from kube.apiserver.admission.plugins.simulated_exits import SimulatedExits
+lazy from kube.apiserver.audit.options import AuditOptions
+lazy from kube.apiserver.backend.verbs import VerbDispatcher
+lazy from kube.apiserver.external_metrics import MetricFunction
+lazy from kube.client.skipped_renewals import SkippedRenewals
 
 
 class ServerOptions(Struct, frozen=True, kw_only=True):
@@ -41,13 +38,13 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     """Static bearer tokens and their users."""
     authentication: AuthenticationOptions = AuthenticationOptions()
     authorization: AuthorizationOptions = AuthorizationOptions()
-    audit: "AuditOptions | None" = None
+    audit: "AuditOptions | None" = None  # noqa: UP037  # keeps the import lazy
     """Audit settings, or None to disable the audit log."""
     controllers: frozenset[str] | None = None
     """The controllers that run for this cluster (see `kube.controllers.initializers`), or None if unknown."""
     components: Checks = field(default_factory=dict)
     """The health checks for `componentstatuses`. By default, it has only `etcd-0`, which stands for the whole store."""
-    create_reporter: "Callable[[VerbDispatcher], Callable[[], Awaitable[bytes]]] | None" = None
+    create_reporter: "Callable[[VerbDispatcher], Callable[[], Awaitable[bytes]]] | None" = None  # noqa: UP037  # keeps the import lazy
     """Returns the function that renders `/debug/control-plane`. It is called at the first request."""
     features: EnabledFeatureGates = LATEST
     """The Kubernetes version and the feature gates."""
@@ -66,10 +63,10 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     """
     enabled_plugins: frozenset[str] = frozenset()
     disabled_plugins: frozenset[str] = frozenset()
-    simulated_exits: "SimulatedExits | None" = None
+    simulated_exits: "SimulatedExits | None" = None  # noqa: UP037  # keeps the import lazy
     """If set, a pod that would never end on a simulated node gets a warning."""
-    renewals: "SkippedRenewals | None" = None
-    check_kwok_stage: "CheckStage | None" = None
+    renewals: "SkippedRenewals | None" = None  # noqa: UP037  # keeps the import lazy
+    check_kwok_stage: "CheckStage | None" = None  # noqa: UP037  # keeps the import lazy
     watches_first: bool = False
     """Whether each response waits until all pending watch events have been sent."""
     max_events: int = MAX_OBJECTS_WITH_TTL
@@ -78,7 +75,7 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     """Static JSON documents by path, served to users who are authorized for that path."""
     encryption: bytes = b""
     """An EncryptionConfiguration, YAML or JSON."""
-    external_metrics: "Mapping[str, MetricFunction]" = field(default_factory=dict)
+    external_metrics: "Mapping[str, MetricFunction]" = field(default_factory=dict)  # noqa: UP037  # keeps the import lazy
     """The metrics of external.metrics.k8s.io while no adapter is installed."""
 
 

@@ -5,7 +5,8 @@ remote kubelets.
 from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
+lazy import socket
 
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.endpoints.pods.kubelets import FindKubelet
@@ -18,18 +19,8 @@ from kube.apiserver.webhook.services import ServiceResolver
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, get_non_jumping_clock
 from kube.base.metrics import Metrics
-from kube.base.on_demand import LazyModule
-
-if TYPE_CHECKING:
-    import socket
-
-    from kube.apiserver.endpoints.pods import remote_kubelets
-    from kube.apiserver.webhook import client, tls
-else:
-    # Imported lazily, because most servers in tests make no outbound connections.
-    client = LazyModule("kube.apiserver.webhook.client")
-    remote_kubelets = LazyModule("kube.apiserver.endpoints.pods.remote_kubelets")
-    tls = LazyModule("kube.apiserver.webhook.tls")
+lazy from kube.apiserver.endpoints.pods import remote_kubelets
+lazy from kube.apiserver.webhook import client, tls
 
 _KUBELET_CLIENT: Final = "kube-apiserver-kubelet-client"
 """The username that the API server presents to kubelets, as in kubeadm clusters."""
@@ -57,7 +48,7 @@ class OutboundClients:
         self._metrics = metrics
 
     @cached_property
-    def external_server_client(self) -> "client.WebhookClient":
+    def external_server_client(self) -> client.WebhookClient:
         """The HTTP client for webhooks, extension servers and identity providers."""
         resolver = ServiceResolver(
             CachedObjectReader(self._stores["", "services"]),
@@ -74,17 +65,17 @@ class OutboundClients:
         )
 
     @cached_property
-    def kubelets(self) -> "remote_kubelets.RemoteKubelets":
+    def kubelets(self) -> remote_kubelets.RemoteKubelets:
         """The client for kubelets in other processes."""
         identity = AutoRenewingKeyPair(
             partial(self._ca.issue_client_cert, _KUBELET_CLIENT, (MASTERS,)), self._clock.now
         )
 
-        def current_tls_config() -> "tls.TlsConfig":
+        def current_tls_config() -> tls.TlsConfig:
             pair = identity()
             return tls.TlsConfig(ca=self._ca.certificate, certificate=pair.certificate, key=pair.key)
 
-        async def dial_kubelet(host: str, port: int) -> "socket.socket | None":
+        async def dial_kubelet(host: str, port: int) -> socket.socket | None:
             entrance = self.entrance
             return None if entrance is None or entrance.dial is None else await entrance.dial(host, port)
 

@@ -7,6 +7,7 @@ from typing import Any, Final, overload
 from msgspec import Struct, to_builtins
 
 from kube.api.types.rbac_v1 import PolicyRule
+lazy from kube.apimachinery.yaml import writer
 
 MAX_LOG_ENTRIES: Final = 10_000
 WRITES: Final = ("create", "update", "patch", "delete", "deletecollection")
@@ -147,8 +148,6 @@ class RequestLog:
 
         ``Cluster.client`` is ignored if any other client matches.
         """
-        from kube.apimachinery.yaml import writer  # noqa: PLC0415  # lazy import: PyYAML takes 20 ms to import
-
         known, rules = self._needs.copy(), tuple(self._rules)
         if MAX_LOG_ENTRIES in (len(known), len(rules)):
             raise ValueError(

@@ -9,7 +9,7 @@ pkg/api.
 from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from math import floor
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 from msgspec import Struct
@@ -33,9 +33,7 @@ from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.unpatched import asyncio
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.stats import CpuUsage, MemoryUsage
-
-if TYPE_CHECKING:
-    from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
+lazy from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
 
 _CPU_WINDOW: Final = duration_from_seconds(10)
 """The `window` reported in metrics objects. It is fixed, because kubelets do not say over which period they
@@ -134,7 +132,7 @@ def _read_sample(stats: _UsageStats) -> ResourceUsageSample | None:
 class UsageReader:
     """Asks kubelets for the usage of their nodes and pods. What is on a node that does not respond is omitted."""
 
-    def __init__(self, find_kubelet: FindKubelet, remote: "Callable[[], RemoteKubelets]") -> None:
+    def __init__(self, find_kubelet: FindKubelet, remote: Callable[[], RemoteKubelets]) -> None:
         """``remote`` returns the client for kubelets in other processes. It is not called until such a
         kubelet is needed.
         """

@@ -62,22 +62,24 @@ _HTTP_ONLY_HOOKS: Final = frozenset(
 objects that they create.
 """
 
-_HOOK_ALIASES: Final[Mapping[PostStartHook, tuple[str, ...]]] = {
-    PostStartHook.NAMESPACES: (
-        "storage-readiness",
-        "generic-apiserver-start-informers",
-        "start-apiserver-admission-initializer",
-    ),
-    PostStartHook.SERVICE: ("bootstrap-controller",),
-    PostStartHook.DEFINITIONS: ("start-apiextensions-informers", "start-apiextensions-controllers"),
-    PostStartHook.API_SERVICES: (
-        "start-kube-aggregator-informers",
-        "apiservice-status-local-available-controller",
-        "apiservice-status-remote-available-controller",
-        "kube-apiserver-autoregistration",
-        "apiservice-openapi-controller",
-    ),
-}
+_HOOK_ALIASES: Final[Mapping[PostStartHook, tuple[str, ...]]] = frozendict(
+    {
+        PostStartHook.NAMESPACES: (
+            "storage-readiness",
+            "generic-apiserver-start-informers",
+            "start-apiserver-admission-initializer",
+        ),
+        PostStartHook.SERVICE: ("bootstrap-controller",),
+        PostStartHook.DEFINITIONS: ("start-apiextensions-informers", "start-apiextensions-controllers"),
+        PostStartHook.API_SERVICES: (
+            "start-kube-aggregator-informers",
+            "apiservice-status-local-available-controller",
+            "apiservice-status-remote-available-controller",
+            "kube-apiserver-autoregistration",
+            "apiservice-openapi-controller",
+        ),
+    }
+)
 """Extra health check names for each post-start hook. Upstream has a separate hook for each name, and
 monitoring tools expect them all.
 """

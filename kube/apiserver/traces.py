@@ -4,7 +4,7 @@ Span names and behavior follow pkg/endpoints/filters/traces.go in k8s.io/apiserv
 """
 
 from collections.abc import Awaitable
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.authentication.interface import MASTERS, MONITORING
@@ -22,8 +22,6 @@ _APISERVER_SERVICE_NAME: Final = "apiserver"
 _STORE_SERVICE_NAME: Final = "etcd"
 _TRUSTED_GROUPS: Final = {MASTERS, MONITORING}
 """Only members of these groups can control whether their requests are traced."""
-
-T = TypeVar("T")
 
 
 async def trace_request(tracer: Tracer, inner: Inner, exchange: RequestState) -> HandlerResponse:
@@ -94,7 +92,7 @@ class _TracedStore:
     def optimistic_delete(self, key: bytes, mod_revision: int) -> Awaitable[OptimisticResult]:
         return self._trace_request("Txn", key, self._store.optimistic_delete(key, mod_revision))
 
-    async def _trace_request(self, method: str, key: bytes, request: Awaitable[T]) -> T:
+    async def _trace_request[T](self, method: str, key: bytes, request: Awaitable[T]) -> T:
         with self._tracer.span(
             _STORE_SERVICE_NAME, f"etcdserverpb.KV/{method}", {"key": key.decode(errors="replace")}
         ):

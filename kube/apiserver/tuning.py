@@ -8,6 +8,7 @@ from msgspec import Struct
 from kube.api.resources.builtin import EVENT_TTL
 from kube.base.durations import Seconds, WholeSeconds, convert_duration_fields
 from kube.base.settings import check_fields
+lazy from kube.apiserver.cors import CorsPolicy
 
 
 class Tuning(Struct, frozen=True, kw_only=True):
@@ -73,8 +74,6 @@ class Tuning(Struct, frozen=True, kw_only=True):
                     "max-age=SECONDS, includeSubDomains and preload"
                 )
         if self.cors_allowed_origins:
-            from kube.apiserver.cors import CorsPolicy  # noqa: PLC0415  # lazy import: imports RE2
-
             CorsPolicy(self.cors_allowed_origins)
 
     @property

@@ -24,7 +24,7 @@ TO_BE_DELETED: Final = "ToBeDeletedByClusterAutoscaler"
 DELETION_CANDIDATE: Final = "DeletionCandidateOfClusterAutoscaler"
 UNREMOVABLE: Final = "autoscaler.kube-actors.dev/unremovable"
 """The annotation that explains why an underutilized node is not removed. Cluster-autoscaler only logs the reason."""
-_EFFECT_BY_TAINT: Final = {TO_BE_DELETED: NO_SCHEDULE, DELETION_CANDIDATE: PREFER_NO_SCHEDULE}
+_EFFECT_BY_TAINT: Final = frozendict({TO_BE_DELETED: NO_SCHEDULE, DELETION_CANDIDATE: PREFER_NO_SCHEDULE})
 
 _DRAIN_CHECK_INTERVAL: Final = 5.0
 """The seconds between tainting a node and draining it (--node-delete-delay-after-taint). A draining node is

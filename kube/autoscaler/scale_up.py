@@ -132,16 +132,20 @@ def _unused_capacity_fraction(option: ScaleUpOption) -> float:
     return sum(1 - option.requested[name] / total for name, total in option.capacity.items() if total)
 
 
-_SCORER_BY_EXPANDER: Final[Mapping[str, Callable[[ScaleUpOption], float]]] = {
-    "random": lambda _: 0,
-    "most-pods": lambda option: -len(option.pods),
-    "least-waste": _unused_capacity_fraction,
-    "least-nodes": lambda option: len(option.zones),
-    "price": lambda option: (
-        len(option.zones) * (option.group.price or 0) / (_combined_cpu_and_memory_cost(option.requested) or 1)
-    ),
-    "priority": lambda option: -option.group.priority,
-}
+_SCORER_BY_EXPANDER: Final[Mapping[str, Callable[[ScaleUpOption], float]]] = frozendict(
+    {
+        "random": lambda _: 0,
+        "most-pods": lambda option: -len(option.pods),
+        "least-waste": _unused_capacity_fraction,
+        "least-nodes": lambda option: len(option.zones),
+        "price": lambda option: (
+            len(option.zones)
+            * (option.group.price or 0)
+            / (_combined_cpu_and_memory_cost(option.requested) or 1)
+        ),
+        "priority": lambda option: -option.group.priority,
+    }
+)
 """Maps each expander's name to a function that scores a scale-up option. The lowest score wins."""
 
 

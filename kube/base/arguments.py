@@ -7,6 +7,7 @@ be secret.
 
 import inspect
 import os
+from annotationlib import Format
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import cache, partial, update_wrapper, wraps
@@ -19,8 +20,9 @@ from typing import (
     Concatenate,
     Final,
     Literal,
+    NamedTuple,
     NoReturn,
-    TypeVar,
+    TypeAliasType,
     Union,
     cast,
     get_args,
@@ -29,42 +31,49 @@ from typing import (
 
 from kube.base.spelling import TYPO, find_nearest_name
 
-C = TypeVar("C", bound=type)
 Conversions = Mapping[str, Callable[[Any], Any]]
 """Maps argument names to converters for values of the wrong type. A converter rejects a value by raising
 TypeError or ValueError.
 """
 
 _LIST_LIKE_TYPES: Final = (Sequence, Collection, tuple)
-_ACCEPTED_SUPERTYPES: Final[Mapping[Any, type]] = {bool: int, int: Integral, float: Real, Path: os.PathLike}
-_TYPE_DESCRIPTIONS: Final[Mapping[Any, str]] = {
-    Callable: "a function",
-    Mapping: "a dict",
-    Path: "a path",
-    os.PathLike: "a path",
-    float: "a number",
-    Sequence: "a list",
-    Collection: "a list",
-    tuple: "a tuple",
-}
-_ARGUMENT_ALIASES: Final = {
-    "ignore_not_found": "missing_ok",
-    "labels": "label_selector",
-    "port": "listen",
-    "selector": "label_selector",
-    "timeout_seconds": "timeout",
-    "version": "kubernetes_version",
-}
+_ACCEPTED_SUPERTYPES: Final[Mapping[Any, type]] = frozendict(
+    {bool: int, int: Integral, float: Real, Path: os.PathLike}
+)
+_TYPE_DESCRIPTIONS: Final[Mapping[Any, str]] = frozendict(
+    {
+        Callable: "a function",
+        Mapping: "a dict",
+        Path: "a path",
+        os.PathLike: "a path",
+        float: "a number",
+        Sequence: "a list",
+        Collection: "a list",
+        tuple: "a tuple",
+    }
+)
+_ARGUMENT_ALIASES: Final = frozendict(
+    {
+        "ignore_not_found": "missing_ok",
+        "labels": "label_selector",
+        "port": "listen",
+        "selector": "label_selector",
+        "timeout_seconds": "timeout",
+        "version": "kubernetes_version",
+    }
+)
 """Maps argument names used by other clients to the names used here."""
 _ALL_NAMESPACES_HINT: Final = "leave it out, because a call without a namespace covers all of them"
 _NODE_SIZE_HINT: Final = 'pass KubeletConfig(node_name="big", capacity={"cpu": "8", "memory": "32Gi"})'
-_ARGUMENT_HINTS: Final = {
-    ("Client.delete", "wait"): "call wait_for_deletion afterwards",
-    ("Client.list", "all_namespaces"): _ALL_NAMESPACES_HINT,
-    ("Client.watch", "all_namespaces"): _ALL_NAMESPACES_HINT,
-    ("Cluster.add_node", "cpu"): _NODE_SIZE_HINT,
-    ("Cluster.add_node", "memory"): _NODE_SIZE_HINT,
-}
+_ARGUMENT_HINTS: Final = frozendict(
+    {
+        ("Client.delete", "wait"): "call wait_for_deletion afterwards",
+        ("Client.list", "all_namespaces"): _ALL_NAMESPACES_HINT,
+        ("Client.watch", "all_namespaces"): _ALL_NAMESPACES_HINT,
+        ("Cluster.add_node", "cpu"): _NODE_SIZE_HINT,
+        ("Cluster.add_node", "memory"): _NODE_SIZE_HINT,
+    }
+)
 """What to do instead of passing an argument that has no counterpart here."""
 
 
@@ -79,7 +88,7 @@ def unknown_argument_error(owner: str, name: str, known: Collection[str]) -> Typ
 
 def explain_unknown_arguments[F: Callable[..., None]](constructor: F) -> F:
     """A decorator for ``__init__`` that raises ``unknown_argument_error`` instead of Python's own."""
-    known = list(inspect.signature(constructor).parameters)[1:]
+    known = list(inspect.signature(constructor, annotation_format=Format.STRING).parameters)[1:]
 
     @wraps(constructor)
     def wrapper(self: object, /, *arguments: Any, **keywords: Any) -> None:
@@ -148,7 +157,7 @@ def coerce_argument(owner: str, parameter: inspect.Parameter, value: Any, conver
     raise TypeError(f"{owner}: {why}")
 
 
-def check_argument_types(**conversions: Callable[[Any], Any]) -> Callable[[C], C]:
+def check_argument_types[C: type](**conversions: Callable[[Any], Any]) -> Callable[[C], C]:
     """A class decorator that type-checks the arguments of all public methods, including inherited ones. Each
     keyword names an argument, and gives a function that converts its value if the type is wrong.
     """
@@ -162,9 +171,16 @@ def check_argument_types(**conversions: Callable[[Any], Any]) -> Callable[[C], C
     return decorate
 
 
-def _wrap_with_type_checks(
-    method: Callable[..., Any], owner: str, conversions: Conversions
-) -> Callable[..., Any]:
+class _Parameters(NamedTuple):
+    by_name: Mapping[str, inspect.Parameter]
+    usual_types: Mapping[str, set[Any]]
+    """The annotated types of each parameter that can be checked."""
+    places: list[tuple[int, str]]
+    """The positions of those parameters."""
+    takes_any_keyword: bool
+
+
+def _describe_parameters(method: Callable[..., Any]) -> _Parameters:
     parameters = inspect.signature(method).parameters
     usual = {
         name: {get_origin(form) or form for form in list_union_members(each.annotation)}
@@ -173,18 +189,29 @@ def _wrap_with_type_checks(
         if each.annotation is not each.empty
         and all(map(_is_isinstance_checkable, list_union_members(each.annotation)))
     }
-    """The annotated types of each parameter."""
-    if not usual:
-        return method
-    takes_any = any(each.kind is each.VAR_KEYWORD for each in parameters.values())
     places = [
         (index, name)
         for index, (name, each) in enumerate(parameters.items())
         if name in usual and each.kind is each.POSITIONAL_OR_KEYWORD
     ]
+    takes_any = any(each.kind is each.VAR_KEYWORD for each in parameters.values())
+    return _Parameters(parameters, usual, places, takes_any)
+
+
+def _wrap_with_type_checks(
+    method: Callable[..., Any], owner: str, conversions: Conversions
+) -> Callable[..., Any]:
+    code = inspect.unwrap(method).__code__
+    if code.co_argcount + code.co_kwonlyargcount == 1:
+        return method
+    described: _Parameters | None = None
 
     def wrapper(*arguments: Any, **keywords: Any) -> Any:
         __tracebackhide__ = True
+        nonlocal described
+        if described is None:  # evaluating the annotations earlier would defeat lazy imports
+            described = _describe_parameters(method)
+        parameters, usual, places, takes_any = described
         for index, name in places:
             # An argument of exactly an annotated type skips the slow check.
             if index < len(arguments) and type(arguments[index]) not in usual[name]:
@@ -261,6 +288,8 @@ def _is_isinstance_checkable(form: Any) -> bool:
 
 def list_union_members(form: Any) -> list[Any]:
     """Returns the member types of a union. A Literal is replaced by the type of its values, such as ``str``."""
+    if isinstance(alias := get_origin(form) or form, TypeAliasType):
+        return list_union_members(alias.__value__)
     if get_origin(form) is Annotated:
         return list_union_members(get_args(form)[0])
     if get_origin(form) is Literal:

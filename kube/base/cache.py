@@ -9,21 +9,17 @@ from collections import OrderedDict, defaultdict
 from collections.abc import Callable
 from os import getpid
 from threading import Lock
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 from weakref import WeakValueDictionary
 
 import msgspec
-
-K = TypeVar("K")
-V = TypeVar("V")
-F = TypeVar("F", bound=Callable[..., Any])
 
 MAX_BYTES: Final = 1 << 20
 _MAX_ENTRY_SIZE_DIVISOR: Final = 64
 """A result is not cached if it is larger than the cache's byte limit divided by this number."""
 _MAX_RECENT_CALLS: Final = 4
 
-_ALL_MEMO_CACHES: Final[WeakValueDictionary[int, "_MemoCache | _RecentCallResults"]] = WeakValueDictionary()
+_ALL_MEMO_CACHES: Final[WeakValueDictionary[int, _MemoCache | _RecentCallResults]] = WeakValueDictionary()
 
 
 def _get_serialized_field_names(part: object) -> object:
@@ -49,7 +45,7 @@ def _estimate_key_bytes(key: object, _: object) -> int:
     return len(key) if type(key) is str else estimate_size_bytes(key)
 
 
-class LruCache(OrderedDict[K, V]):
+class LruCache[K, V](OrderedDict[K, V]):
     """An LRU cache of at most ``size`` entries and ``max_bytes`` bytes. The newest entry is always kept.
 
     - Reading does not refresh an entry. Set it again or call ``move_to_end``.
@@ -92,7 +88,7 @@ class LruCache(OrderedDict[K, V]):
             self._bytes -= self._weigh(key, value)
 
 
-def _create_lock_per_process() -> "defaultdict[int, Lock]":
+def _create_lock_per_process() -> defaultdict[int, Lock]:
     """Returns locks by process ID. A forked child would wait forever for a lock that another thread held at the fork."""
     return defaultdict(Lock)
 
@@ -125,7 +121,7 @@ class _MemoCache(LruCache[Any, Any]):
             super().clear()
 
 
-def memoize(
+def memoize[F: Callable[..., Any]](
     size: int, max_bytes: int = MAX_BYTES, weigh: Callable[[Any], int] | None = None, *, keep: bool = False
 ) -> Callable[[F], F]:
     """A decorator that caches up to ``size`` results and ``max_bytes`` bytes. Only positional arguments are
@@ -149,7 +145,7 @@ def memoize(
     return decorate
 
 
-class LockedLazyDict(dict[K, V]):
+class LockedLazyDict[K, V](dict[K, V]):
     """An unbounded dict that computes missing values under a lock. Use it only for keys that users don't control."""
 
     def __init__(self, compute: Callable[[K], V]) -> None:

@@ -19,12 +19,12 @@ class Cause(Struct, frozen=True, gc=False):
     """An identifier that is unique within a cluster."""
     name: str
     """A short description of what happened."""
-    parent: "Cause | None" = None
+    parent: Cause | None = None
     """The cause that triggered this one, or None at the start of a chain."""
     depth: int = 0
     """The number of ancestors."""
 
-    def iter_self_and_ancestors(self) -> Iterator["Cause"]:
+    def iter_self_and_ancestors(self) -> Iterator[Cause]:
         """Yields the cause itself, then its parents up to the root."""
         cause: Cause | None = self
         while cause is not None:
@@ -93,12 +93,12 @@ class Tracer(Protocol):
         a new trace.
         """
 
-    def to_headers(self, cause: "Cause | None") -> Mapping[str, str]:
+    def to_headers(self, cause: Cause | None) -> Mapping[str, str]:
         """Returns the headers that propagate a cause's trace to another process. They are empty if the cause
         is not traced.
         """
 
-    def cause_from_headers(self, headers: Mapping[str, str]) -> "Cause | None":
+    def cause_from_headers(self, headers: Mapping[str, str]) -> Cause | None:
         """Returns a ``Cause`` that continues the trace described by these trace propagation headers."""
 
 

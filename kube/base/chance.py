@@ -33,7 +33,7 @@ class SeededRandom(random.Random):
         """Returns a randomly seeded generator whose tokens come from the operating system."""
         return cls(int.from_bytes(os.urandom(32), "big"), os.urandom)
 
-    def fork(self, name: str) -> "SeededRandom":
+    def fork(self, name: str) -> SeededRandom:
         """Returns an independent generator that depends only on this generator's seed and `name`.
 
         With one fork per component, an extra draw in one component does not change the numbers that the other

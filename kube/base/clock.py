@@ -90,7 +90,7 @@ class _AdvanceableClockTimer:
     __slots__ = ("callback", "deadline", "handle", "pending")
 
     def __init__(
-        self, pending: "dict[_AdvanceableClockTimer, None]", deadline: float, callback: Callable[[], object]
+        self, pending: dict[_AdvanceableClockTimer, None], deadline: float, callback: Callable[[], object]
     ) -> None:
         self.pending = pending
         self.deadline = deadline

@@ -24,20 +24,22 @@ else:
     WholeSeconds = int
 
 _MAX_DURATION_SECONDS: Final = 1e9
-_UNITS: Final = {
-    spelling: seconds
-    for seconds, spellings in (
-        (1e-9, "ns"),
-        (1e-6, "us \u00b5s \u03bcs"),
-        (1e-3, "ms msec msecs millisecond milliseconds"),
-        (1.0, "s sec secs second seconds"),
-        (60.0, "m min mins minute minutes"),
-        (3600.0, "h hr hrs hour hours"),
-        (86400.0, "d day days"),
-        (7 * 86400.0, "w week weeks"),
-    )
-    for spelling in spellings.split()
-}
+_UNITS: Final = frozendict(
+    {
+        spelling: seconds
+        for seconds, spellings in (
+            (1e-9, "ns"),
+            (1e-6, "us \u00b5s \u03bcs"),
+            (1e-3, "ms msec msecs millisecond milliseconds"),
+            (1.0, "s sec secs second seconds"),
+            (60.0, "m min mins minute minutes"),
+            (3600.0, "h hr hrs hour hours"),
+            (86400.0, "d day days"),
+            (7 * 86400.0, "w week weeks"),
+        )
+        for spelling in spellings.split()
+    }
+)
 NUMBER: Final = re.compile(r"[0-9]+(?:\.[0-9]*)?|\.[0-9]+")
 NUMBER_AND_UNIT_RE: Final = re.compile(rf"({NUMBER.pattern})\s*([a-z\u00b5\u03bc]+)\s*")
 """A number and its unit."""

@@ -128,7 +128,7 @@ class Logger:
         self._context = context
         self._structured: Any = None
 
-    def bind(self, **fields: Any) -> "Logger":
+    def bind(self, **fields: Any) -> Logger:
         """A logger that adds `fields` to every line."""
         return Logger(self._logger, {**self._context, **fields})
 
@@ -171,7 +171,7 @@ class Logger:
     def _write(self, method: str, event: str, fields: dict[str, Any]) -> None:
         if self._structured is None:
             try:
-                import structlog  # noqa: PLC0415  # lazy import: slow to import
+                import structlog  # noqa: PLC0415  # a failure must be caught here
             except (
                 OSError,
                 ImportError,

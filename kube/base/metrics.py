@@ -8,7 +8,7 @@ from bisect import bisect_left
 from collections import Counter as Tally
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from kube.base.logging import get_logger
 
@@ -126,9 +126,6 @@ class Histogram:
         return pairs
 
 
-C = TypeVar("C", Counter, Gauge, Histogram)
-
-
 class MetricFamily[C: (Counter, Gauge, Histogram)]:
     """A metric with one time series per combination of label values."""
 
@@ -172,7 +169,7 @@ class MetricFamily[C: (Counter, Gauge, Histogram)]:
                 "a metric has too many series, so new series are dropped", metric=self.name
             )
 
-    def add_callback_series(self: "MetricFamily[Gauge]", read: Callable[[], float], *values: str) -> None:
+    def add_callback_series(self: MetricFamily[Gauge], read: Callable[[], float], *values: str) -> None:
         """Adds a series whose value is computed by `read` at each scrape. `read` stays referenced until
         `remove` is called.
         """
@@ -326,7 +323,7 @@ class Metrics:
                 lines += (*_format_header(name, kind, help_), *samples)
         return "".join(lines).encode()
 
-    def _register_family(self, family: MetricFamily[C]) -> MetricFamily[C]:
+    def _register_family[C: (Counter, Gauge, Histogram)](self, family: MetricFamily[C]) -> MetricFamily[C]:
         known = self._families.setdefault(family.name, family)
         if (known.kind, known.labels) != (family.kind, family.labels) or family.name in self._readings:
             raise ValueError(f"{family.name} is a {known.kind} with labels {known.labels} already")

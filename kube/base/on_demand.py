@@ -1,7 +1,7 @@
-"""Lazily imported modules and lazily created objects.
+"""Helpers for work that is done at its first use.
 
-Make an import lazy (here or inside a function) only if it is optional, platform-specific, or in the following
-list. A default cluster starts without these:
+Use ``lazy import`` only for what annotations alone need, or what is in the following list. A default cluster
+starts without these:
 
 - the libraries aiohttp, gRPC, protobuf, dnspython, rich, structlog and PyYAML, and ``kube.cel``
 - the scheduler and NumPy, for a cluster that has no scheduler
@@ -21,6 +21,7 @@ from contextlib import suppress
 from functools import cache, cached_property
 from importlib import import_module
 from typing import Any
+lazy from pkgutil import iter_modules
 
 
 @cache
@@ -30,8 +31,6 @@ def import_packages(names: tuple[str, ...]) -> None:
     An import in a thread can make the host's own import of the same package fail, and a child that the host forks
     meanwhile inherits a lock that is never released.
     """
-    from pkgutil import iter_modules  # noqa: PLC0415  # lazy import: most clusters compute nothing in threads
-
     for name in names:
         # If an extra is not installed, or a module is for another platform, the feature that needs it says so.
         # Such a module fails at its assertion, or under -O at the first name that this platform lacks.
@@ -39,26 +38,6 @@ def import_packages(names: tuple[str, ...]) -> None:
             module = import_module(name)
             if name.startswith("kube.") and hasattr(module, "__path__"):
                 import_packages(tuple(each.name for each in iter_modules(module.__path__, f"{name}.")))
-
-
-class LazyModule:
-    """A proxy that imports the named module on first use. Give type checkers the real import::
-
-    if TYPE_CHECKING:
-        from kube.api import protobuf
-    else:
-        protobuf = LazyModule("kube.api.protobuf")
-    """
-
-    def __init__(self, name: str) -> None:
-        self._name = name
-
-    @cached_property
-    def _module(self) -> Any:
-        return import_module(self._name)
-
-    def __getattr__(self, attribute: str) -> Any:
-        return getattr(self._module, attribute)
 
 
 class LazyObject:

@@ -8,6 +8,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
+lazy import shutil
+lazy import tempfile
+lazy from tempfile import mkstemp
 
 from kube.base.durable_files import replace_durably
 
@@ -56,9 +59,6 @@ def private_temporary_directory() -> Iterator[Path]:
     """Yields a directory for a few small files, which only its owner can read. On Linux, it is in memory if the
     disk is full. Raises OSError.
     """
-    import shutil  # noqa: PLC0415  # lazy import: it would slow down startup
-    import tempfile  # noqa: PLC0415  # lazy import: it would slow down startup
-
     parent = _SHARED_MEMORY if os.access(_SHARED_MEMORY, os.W_OK) else None
     with suppress(OSError):  # gettempdir fails if it can write to none of its candidates
         if shutil.disk_usage(tempfile.gettempdir()).free >= _LEAST_FREE_BYTES:
@@ -82,8 +82,6 @@ def overwrite_owner_only_file(path: Path, data: bytes) -> None:
 
 def write_owner_only_file(path: Path, data: bytes) -> None:
     """Atomically and durably replaces the file with one that only its owner can read. Follows symbolic links. Raises OSError."""
-    from tempfile import mkstemp  # noqa: PLC0415  # lazy import: tempfile would slow down startup
-
     if path.is_char_device() or path.is_fifo():  # such as /dev/null, which root could replace
         path.write_bytes(data)
         return

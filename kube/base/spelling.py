@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 from typing import Final
+lazy from difflib import get_close_matches
 
 TYPO: Final = 0.8
 """The similarity of a typo. Below it, two names may only look alike, such as table and scale."""
@@ -10,8 +11,6 @@ SIMILAR: Final = 0.6
 
 def find_nearest_name(name: str, known: Iterable[str], similarity: float = SIMILAR) -> str:
     """Returns the most similar of the known names, or an empty string if none is similar enough."""
-    from difflib import get_close_matches  # noqa: PLC0415  # lazy import: only error messages need it
-
     return "".join(get_close_matches(name, known, 1, similarity))
 
 

@@ -100,12 +100,12 @@ class Costs:
 class Measurement:
     """One run of one step. All times are in seconds."""
 
-    times: "defaultdict[str, array[float]]" = field(default_factory=lambda: defaultdict(lambda: array("d")))
+    times: defaultdict[str, array[float]] = field(default_factory=lambda: defaultdict(lambda: array("d")))
     last_progress: float = 0.0
     """When a copy or a pod last came closer to its goal, as a value of ``perf_counter``."""
     began: float = 0.0
-    due: "array[float]" = field(default_factory=lambda: array("d"))
-    ended: "array[float]" = field(default_factory=lambda: array("d"))
+    due: array[float] = field(default_factory=lambda: array("d"))
+    ended: array[float] = field(default_factory=lambda: array("d"))
     """When each finished copy was due, and when it was finished."""
     last_pod_ready: float = 0.0
     pod_seconds: float = 0.0
@@ -118,7 +118,7 @@ class Measurement:
     is_reaction_unseen: bool = False
     """Whether the copies were done without the operator, so that their times say nothing about it."""
 
-    lateness: "array[float]" = field(default_factory=lambda: array("d"))
+    lateness: array[float] = field(default_factory=lambda: array("d"))
     """By how much the generator itself has delayed each arrival. This and the next five fields locate a bottleneck."""
     is_generator_overloaded: bool = False
     server_demand: float = 0.0
@@ -152,7 +152,7 @@ class PodHealth:
 
     restarts: int = 0
     lost_readiness: int = 0
-    watched: "array[float]" = field(default_factory=lambda: array("d"))
+    watched: array[float] = field(default_factory=lambda: array("d"))
     """For each pod, the seconds for which it was followed after it first became ready."""
     broken: list[str] = field(default_factory=list)
     """The name and the state of each pod that was not ready at its end."""

@@ -278,4 +278,4 @@ _ESTIMATORS_BY_NODE_TYPE: Final[dict[type[syntax.Node], Callable[..., EstimateRa
     syntax.ObjectLiteral: CostEstimator.object_literal_cost,
     syntax.Select: CostEstimator.estimate_field_select_cost,
 }
-_PATH_STEP_BY_INDEX_OVERLOAD: Final = {"index_list": "@items", "index_map": "@values"}
+_PATH_STEP_BY_INDEX_OVERLOAD: Final = frozendict({"index_list": "@items", "index_map": "@values"})

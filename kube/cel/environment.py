@@ -131,7 +131,7 @@ class CelEnvironment:
         self.types = standard.TYPES | dict(types or {})
         self._constants = _TYPE_NAMES | _type_name_constants(types or {})
 
-    def extend(self, variables: Mapping[str, Type]) -> "CelEnvironment":
+    def extend(self, variables: Mapping[str, Type]) -> CelEnvironment:
         extended = CelEnvironment(self.variables | dict(variables), self.types, binds=self._binds)
         extended._functions = self._functions
         return extended

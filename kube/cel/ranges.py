@@ -13,16 +13,16 @@ class EstimateRange(NamedTuple):
     least: int
     most: int
 
-    def plus(self, other: Self) -> "EstimateRange":
+    def plus(self, other: Self) -> EstimateRange:
         return EstimateRange(min(self.least + other.least, UNLIMITED), min(self.most + other.most, UNLIMITED))
 
-    def times(self, other: Self) -> "EstimateRange":
+    def times(self, other: Self) -> EstimateRange:
         return EstimateRange(min(self.least * other.least, UNLIMITED), min(self.most * other.most, UNLIMITED))
 
-    def scaled(self, factor: float) -> "EstimateRange":
+    def scaled(self, factor: float) -> EstimateRange:
         return EstimateRange(_scale_saturating(self.least, factor), _scale_saturating(self.most, factor))
 
-    def union(self, other: Self) -> "EstimateRange":
+    def union(self, other: Self) -> EstimateRange:
         return EstimateRange(min(self.least, other.least), max(self.most, other.most))
 
 

@@ -79,7 +79,7 @@ def _estimate_equality(sizes: SizeEstimator, left: Node, right: Node) -> Estimat
 _VARIABLE_SIZE_OPAQUE_TYPES: Final = ("kubernetes.URL", "optional_type")
 _MAX_NAMED_FORMAT_SIZE: Final = 64
 
-STANDARD_COST_ESTIMATORS: Final[dict[str, "Callable[..., Estimate]"]] = {
+STANDARD_COST_ESTIMATORS: Final[dict[str, Callable[..., Estimate]]] = {
     "add_bytes": _estimate_concatenation,
     "add_list": _estimate_list_concatenation,
     "add_string": _estimate_concatenation,

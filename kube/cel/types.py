@@ -37,7 +37,7 @@ _DISPLAY = {
 class CelField(NamedTuple):
     """A field of an object type."""
 
-    type: "Type"
+    type: Type
     key: str
     """The key in the JSON object. It differs from the CEL field name if that name is escaped."""
 
@@ -57,7 +57,7 @@ class Type:
         self,
         kind: Kind,
         name: str,
-        parameters: tuple["Type", ...] = (),
+        parameters: tuple[Type, ...] = (),
         *,
         fields: Mapping[str, CelField] | None = None,
         convert: Callable[[Any], Any] | None = None,

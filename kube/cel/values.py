@@ -37,7 +37,7 @@ class Timestamp:
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Timestamp) and self.nanoseconds == other.nanoseconds
 
-    def __lt__(self, other: "Timestamp") -> bool:
+    def __lt__(self, other: Timestamp) -> bool:
         return self.nanoseconds < other.nanoseconds
 
     def __hash__(self) -> int:

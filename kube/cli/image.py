@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import IO, TYPE_CHECKING, Any, Final
+from typing import IO, Any, Final
 
 import click
 import msgspec
@@ -29,11 +29,8 @@ from kube.cri.images.credential_helpers import query_credential_helper
 from kube.cri.images.keyring import KeyringError, credentials_from_config_file, find_credential_helper
 from kube.cri.interface import AuthConfig, Image, ImageSpec, RuntimeServiceError
 from kube.cri.registries import RegistrySettings
-
-if TYPE_CHECKING:
-    from kube.cri.images.installation import LayerProgress, Watcher
-    from kube.cri.images.store import ImageStore
-
+lazy from kube.cri.images.installation import LayerProgress, Watcher
+lazy from kube.cri.images.store import ImageStore
 
 _COLUMNS: Final = ("image", "tag", "image id", "size")
 
@@ -73,7 +70,7 @@ def pull(
 ) -> None:
     """Pull images from their registries. Layers that are already here are not fetched again."""
 
-    async def run(store: "ImageStore") -> None:
+    async def run(store: ImageStore) -> None:
         for name in names:
             credentials = _load_credentials(authfile, name)
             with _show_progress_bars() as watcher:
@@ -104,7 +101,7 @@ def rm(names: tuple[str, ...], folder: Path) -> None:
     A layer is kept as long as a container or another image uses it.
     """
 
-    async def run(store: "ImageStore") -> None:
+    async def run(store: ImageStore) -> None:
         for name in names:
             found = await store.image_status(ImageSpec(name))
             if found is None:
@@ -158,10 +155,8 @@ def _open_seekable(file: Path, folder: Path) -> Iterator[Path | IO[bytes]]:
         yield copy
 
 
-def _run_with_image_store[T](folder: Path, use: Callable[["ImageStore"], Awaitable[T]], **settings: Any) -> T:
+def _run_with_image_store[T](folder: Path, use: Callable[[ImageStore], Awaitable[T]], **settings: Any) -> T:
     """Calls ``use`` with the image store and returns the result. Raises CommandError."""
-    from kube.cri.images.store import ImageStore  # noqa: PLC0415  # lazy import: needs aiohttp, and fcntl, which Windows lacks
-
     store = ImageStore(folder.expanduser(), **settings)
 
     async def run() -> T:
@@ -203,7 +198,7 @@ async def _pull_with_credentials[T](
 
 
 @contextmanager
-def _show_progress_bars() -> Iterator["Watcher"]:
+def _show_progress_bars() -> Iterator[Watcher]:
     """Shows a progress bar for each layer if standard error is a terminal."""
     console = Console(stderr=True)
     columns = (
@@ -215,7 +210,7 @@ def _show_progress_bars() -> Iterator["Watcher"]:
     with Bars(*columns, console=console, disable=not console.is_terminal) as bars:
         tasks: dict[str, Any] = {}
 
-        def update_bar(progress: "LayerProgress") -> None:
+        def update_bar(progress: LayerProgress) -> None:
             if progress.layer not in tasks:
                 tasks[progress.layer] = bars.add_task(
                     _short_digest(progress.layer), total=progress.size, state=""

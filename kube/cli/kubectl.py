@@ -15,15 +15,19 @@ VERBS: Final = frozenset((
     "explain", "expose", "get", "kustomize", "label", "logs", "patch", "port-forward", "replace", "rollout", "run",
     "scale", "set", "taint", "top", "uncordon", "wait",
 ))  # fmt: skip
-_KIND_EQUIVALENTS: Final = {"create cluster": "up", "delete cluster": "down", "get clusters": "list"}
-_OTHER_NAMES: Final = {
-    "completion": 'for bash, run: eval "$(_KUBE_COMPLETE=bash_source kube)". For zsh, it is zsh_source.',
-    "node": "the nodes are chosen at the start, as in: kube up --nodes 5. To add one later, see kube kubelet --help.",
-    "start": "use kube up",
-    "status": "use kube list",
-    "stop": "use kube down",
-    "watch": "use kubectl get KIND --watch. For curl, kube env prints the address and a token.",
-}
+_KIND_EQUIVALENTS: Final = frozendict(
+    {"create cluster": "up", "delete cluster": "down", "get clusters": "list"}
+)
+_OTHER_NAMES: Final = frozendict(
+    {
+        "completion": 'for bash, run: eval "$(_KUBE_COMPLETE=bash_source kube)". For zsh, it is zsh_source.',
+        "node": "the nodes are chosen at the start, as in: kube up --nodes 5. To add one later, see kube kubelet --help.",
+        "start": "use kube up",
+        "status": "use kube list",
+        "stop": "use kube down",
+        "watch": "use kubectl get KIND --watch. For curl, kube env prints the address and a token.",
+    }
+)
 """Maps commands that similar tools have to what replaces them here."""
 _KUBECTL_DOWNLOAD_URL: Final = "https://kubernetes.io/docs/tasks/tools/"
 

@@ -10,15 +10,14 @@ from collections.abc import Mapping
 from importlib import import_module
 from pathlib import Path
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import click
+lazy from click.shell_completion import CompletionItem
 
 from kube.base.version import VERSION
 from kube.cli.flags.text import require_utf8_arguments
-
-if TYPE_CHECKING:
-    from click.shell_completion import CompletionItem
+lazy from kube.cli.kubectl import reject_other_tools_command
 
 COMMANDS: Final = {
     "up": ("kube.cli.up.command", "Run a cluster, in the foreground unless --detach is given."),
@@ -81,13 +80,15 @@ COMMANDS: Final = {
     "dns": ("kube.cli.components.dns", "Run a standalone cluster DNS server against an API server."),
 }
 """Maps each command to its module and one-line help, so that ``kube --help`` needs no imports."""
-_HEADINGS: Final = {
-    "up": "Run a cluster",
-    "init": "Write and test operators",
-    "simulate": "Simulate and measure",
-    "image": "Real nodes",
-    "store": "Standalone components",
-}
+_HEADINGS: Final = frozendict(
+    {
+        "up": "Run a cluster",
+        "init": "Write and test operators",
+        "simulate": "Simulate and measure",
+        "image": "Real nodes",
+        "store": "Standalone components",
+    }
+)
 """Maps the first command of each section of ``kube --help`` to its heading."""
 
 
@@ -116,8 +117,6 @@ class LazyGroup(click.Group):
             args = [*args[1:], "--help"]
         known = (*self._table, *ctx.help_option_names, "--version")
         if ctx.parent is None and args and args[0] not in known and not ctx.resilient_parsing:
-            from kube.cli.kubectl import reject_other_tools_command  # noqa: PLC0415  # lazy import: only needed for unknown commands
-
             reject_other_tools_command(args)
         return super().parse_args(ctx, args)
 
@@ -141,10 +140,8 @@ class LazyGroup(click.Group):
             with formatter.section(heading):
                 formatter.write_dl(rows)
 
-    def shell_complete(self, ctx: click.Context, incomplete: str) -> list["CompletionItem"]:
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
         """Completes the names from the table. click would import every command for its help."""
-        from click.shell_completion import CompletionItem  # noqa: PLC0415  # lazy import: only shells need it
-
         names = [
             CompletionItem(name, help=text)
             for name, (_, text) in self._table.items()

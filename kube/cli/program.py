@@ -5,6 +5,8 @@ import signal
 
 import click
 
+lazy from kube.sdk.programs.container import run_program
+
 
 @click.command(context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})
 @click.argument("target", metavar="MODULE:NAME")
@@ -20,6 +22,4 @@ def program(target: str, args: tuple[str, ...]) -> None:
     """
     # A container's first process ignores a signal that has no handler, and the imports take a while.
     signal.signal(signal.SIGTERM, lambda number, _: os._exit(128 + number))
-    from kube.sdk.programs.container import run_program  # noqa: PLC0415  # see above
-
     run_program(target, args)

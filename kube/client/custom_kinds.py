@@ -1,16 +1,9 @@
 """Keeps a resource table in sync with the cluster's CRDs."""
 
-from typing import TYPE_CHECKING
-
 from kube.api.resources import ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
-from kube.base.on_demand import LazyModule
-
-if TYPE_CHECKING:
-    from kube.api.apiextensions import served_resources
-    from kube.api.apiextensions.served_resources import ServedCustomResource
-else:
-    served_resources = LazyModule("kube.api.apiextensions.served_resources")
+lazy from kube.api.apiextensions import served_resources
+lazy from kube.api.apiextensions.served_resources import ServedCustomResource
 
 
 class CustomResourceTracker:
@@ -20,13 +13,13 @@ class CustomResourceTracker:
         self._table = table
         self._resources_by_crd: dict[str, tuple[ServedCustomResource, ...]] = {}
 
-    def served_resources(self) -> "tuple[ServedCustomResource, ...]":
+    def served_resources(self) -> tuple[ServedCustomResource, ...]:
         """Returns one resource for each served kind."""
         return tuple(resources[0] for resources in self._resources_by_crd.values())
 
     def apply_crd_change(
         self, old: CustomResourceDefinition | None, new: CustomResourceDefinition | None
-    ) -> "tuple[ServedCustomResource | None, ServedCustomResource | None]":
+    ) -> tuple[ServedCustomResource | None, ServedCustomResource | None]:
         """Updates the resource table after a CRD change.
 
         Returns (removed resource, added resource). Either may be None.

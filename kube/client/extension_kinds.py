@@ -6,6 +6,7 @@ from kube.api.resources.extension import RESOURCE_LIST
 from kube.api.types.apiregistration_v1 import APIService
 from kube.apimachinery.errors import ApiError
 from kube.client.typed import TypedClient
+lazy from kube.api.remote_resources import resources_from_discovery
 
 
 async def discover_extension_resources(client: TypedClient) -> tuple[list[Resource], list[str]]:
@@ -17,8 +18,6 @@ async def discover_extension_resources(client: TypedClient) -> tuple[list[Resour
     for service in (await client.list(APIService)).items:
         if service.spec.service is None or has_only_simulated_backend(service):
             continue
-        from kube.api.remote_resources import resources_from_discovery  # noqa: PLC0415  # lazy import: few clusters have extension servers
-
         group, version = service.spec.group, service.spec.version
         try:
             if is_api_service_available(service):

@@ -24,6 +24,8 @@ from kube.client.errors import ClientClosedError
 from kube.client.http.limiter import IS_IN_WEBHOOK
 from kube.client.interface import ApiRequest, ObjectList, Patch, Transport, WatchHandle, WatchSink
 from kube.client.kinds import is_user_class
+lazy from kube.client.classes.codec import decode_tree
+lazy from kube.client.mistakes import warn_of_unknown_keys
 
 _COPY_COST_MICROSECONDS: Final = 16
 _encode_unsorted: Final = Encoder(enc_hook=serializer.enc_hook).encode
@@ -61,8 +63,6 @@ async def wait_for_time_to_convert(source: Any, flow: Hashable) -> Any:
         if _encode_unsorted(source) == saved:
             return source
     if is_user_class(cls):
-        from kube.client.classes.codec import decode_tree  # noqa: PLC0415  # lazy import: rarely needed
-
         return decode_tree(cls, cast("Any", parse_json(saved)))
     try:
         return parse_json(saved) if cls is dict else serializer.decode(cls, saved)
@@ -88,8 +88,6 @@ def _validate_and_copy[T](obj: T, field_validation: str) -> T:
     if decoded.problems and field_validation == serializer.STRICT:
         raise serializer.DecodeError(serializer.strict_decoding_message(decoded.problems))
     if decoded.problems and field_validation != serializer.IGNORE:
-        from kube.client.mistakes import warn_of_unknown_keys  # noqa: PLC0415  # lazy import: rarely needed
-
         warn_of_unknown_keys(obj)
     return decoded.object
 

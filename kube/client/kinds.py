@@ -1,7 +1,7 @@
 """Looks up a kind in the resource table, given its Python type, its kubectl name or its group, version and plural."""
 
 from collections.abc import Iterator
-from typing import Any, TypeGuard, TypeVar
+from typing import Any, TypeGuard
 
 from msgspec import StructMeta
 
@@ -9,9 +9,7 @@ from kube.api.resources import Resource, ResourceTable
 from kube.base.spelling import find_nearest_name
 from kube.client.keys import HasMetadata
 
-T = TypeVar("T", bound=HasMetadata, default=Any)
-
-Kind = type[T] | str | Resource | tuple[str, str, str]
+type Kind[T: HasMetadata = Any] = type[T] | str | Resource | tuple[str, str, str]
 """The ways to specify a kind. A Python type gives typed results. A kubectl name (``deploy``,
 ``sites.example.com``), a ``Resource`` or a (group, version, plural) tuple gives untyped results.
 """

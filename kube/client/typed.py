@@ -5,7 +5,7 @@ waiting except through its transport.
 """
 
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final, Literal, overload
+from typing import Any, Final, Literal, overload
 
 from kube.api.resources import Resource, ResourceTable, build_builtin_resource_table
 from kube.api.types.core_v1 import Binding, Pod
@@ -13,7 +13,6 @@ from kube.apimachinery import fields, serializer
 from kube.apimachinery.meta.v1 import DeleteOptions, Preconditions, Status
 from kube.base.callbacks import require_non_async_function
 from kube.base.durations import WholeSeconds, to_whole_seconds
-from kube.base.on_demand import LazyModule
 from kube.client.interface import (
     NO_OPTIONS,
     ApiRequest,
@@ -24,26 +23,25 @@ from kube.client.interface import (
     Transport,
     Verb,
 )
-from kube.client.kinds import Kind, T, is_user_class, resolve_resource, resource_for_kind
-
-if TYPE_CHECKING:
-    from kube.api.types.authentication_v1 import TokenRequest
-    from kube.api.types.autoscaling_v1 import Scale
-    from kube.client.classes import transport as class_transport
-else:
-    class_transport = LazyModule("kube.client.classes.transport")
+from kube.client.keys import HasMetadata
+from kube.client.kinds import Kind, is_user_class, resolve_resource, resource_for_kind
+lazy from kube.api.types.authentication_v1 import TokenRequest
+lazy from kube.api.types.autoscaling_v1 import Scale
+lazy from kube.client.classes import transport as class_transport
 
 _BUILT_IN_MODULE_PREFIX: Final = "kube.api.types."
 """The module prefix of the built-in types, which are the only types that support strategic merge patches."""
 
 PatchName = Literal["apply", "json", "merge", "strategic"]
 
-PATCH_TYPES: Final[Mapping[PatchName, PatchType]] = {
-    "apply": "application/apply-patch+yaml",
-    "json": "application/json-patch+json",
-    "merge": "application/merge-patch+json",
-    "strategic": "application/strategic-merge-patch+json",
-}
+PATCH_TYPES: Final[Mapping[PatchName, PatchType]] = frozendict(
+    {
+        "apply": "application/apply-patch+yaml",
+        "json": "application/json-patch+json",
+        "merge": "application/merge-patch+json",
+        "strategic": "application/strategic-merge-patch+json",
+    }
+)
 
 PatchBody = Patch | bytes | Mapping[str, Any] | Sequence[Any]
 """A ``Patch`` with an explicit type, or just the patch's JSON as bytes, a dict or a list."""
@@ -154,7 +152,7 @@ class TypedClient:
 
     # Reading
 
-    async def get(
+    async def get[T: HasMetadata = Any](
         self,
         kind: Kind[T],
         name: str,
@@ -168,7 +166,7 @@ class TypedClient:
         options = build_request_options(resource_version=resource_version) if resource_version else NO_OPTIONS
         return await self._send_named_request("get", kind, name, namespace, options)
 
-    async def list(
+    async def list[T: HasMetadata = Any](
         self,
         kind: Kind[T],
         *,
@@ -195,7 +193,7 @@ class TypedClient:
 
     # Writing
 
-    async def create(
+    async def create[T: HasMetadata = Any](
         self,
         obj: T | Mapping[str, Any],
         *,
@@ -217,11 +215,11 @@ class TypedClient:
         kind: Kind[Any],
         name: str,
         subresource: Literal["token"],
-        body: "TokenRequest",
+        body: TokenRequest,
         *,
         namespace: str | None = None,
         dry_run: bool = False,
-    ) -> "TokenRequest": ...
+    ) -> TokenRequest: ...
     @overload
     async def create_subresource(
         self,
@@ -263,9 +261,9 @@ class TypedClient:
     @overload
     async def get_subresource(
         self, kind: Kind[Any], name: str, subresource: Literal["scale"], *, namespace: str | None = None
-    ) -> "Scale": ...
+    ) -> Scale: ...
     @overload
-    async def get_subresource(
+    async def get_subresource[T: HasMetadata = Any](
         self, kind: Kind[T], name: str, subresource: WholeObjectSubresource, *, namespace: str | None = None
     ) -> T: ...
     @overload
@@ -281,7 +279,7 @@ class TypedClient:
         )
 
     @overload
-    async def update_subresource(
+    async def update_subresource[T: HasMetadata = Any](
         self,
         kind: Kind[Any],
         name: str,
@@ -318,7 +316,7 @@ class TypedClient:
             "update", kind, name, namespace, options, subresource=subresource, body=body
         )
 
-    async def update(
+    async def update[T: HasMetadata = Any](
         self,
         obj: T | Mapping[str, Any],
         *,
@@ -333,7 +331,7 @@ class TypedClient:
         written: T = await self._send_write("update", obj, namespace, options, subresource)
         return written
 
-    async def update_status(
+    async def update_status[T: HasMetadata = Any](
         self,
         obj: T | Mapping[str, Any],
         *,
@@ -346,7 +344,7 @@ class TypedClient:
         written: T = await self._send_write("update", obj, namespace, options, "status")
         return written
 
-    async def patch(
+    async def patch[T: HasMetadata = Any](
         self,
         kind: Kind[T],
         name: str,
@@ -381,7 +379,7 @@ class TypedClient:
             "patch", kind, name, namespace, options, subresource=subresource, body=body
         )
 
-    async def delete(
+    async def delete[T: HasMetadata = Any](
         self,
         kind: Kind[T],
         name: str,
@@ -400,7 +398,7 @@ class TypedClient:
             "delete", kind, name, namespace, build_request_options(dry_run=dry_run, delete=how)
         )
 
-    async def delete_collection(
+    async def delete_collection[T: HasMetadata = Any](
         self,
         kind: Kind[T],
         *,
@@ -512,7 +510,7 @@ class TypedClient:
         )
         return self._get_transport_for(type(obj)).call(request)
 
-    def _send_named_request(
+    def _send_named_request[T: HasMetadata = Any](
         self,
         verb: Verb,
         kind: Kind[T],
@@ -540,7 +538,7 @@ class TypedClient:
         )
         return self._get_transport_for(kind).call(request)
 
-    def _send_collection_request(
+    def _send_collection_request[T: HasMetadata = Any](
         self,
         verb: Verb,
         kind: Kind[T],

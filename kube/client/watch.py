@@ -3,7 +3,7 @@
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from types import TracebackType
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 from msgspec.structs import replace
 
@@ -15,8 +15,6 @@ from kube.base.unpatched import asyncio
 from kube.client.errors import WatchFellBehindError
 from kube.client.interface import ApiRequest, Transport, WatchFlow, WatchHandle
 from kube.client.keys import HasMetadata
-
-T = TypeVar("T", bound=HasMetadata)
 
 DEFAULT_BUFFER: Final = 1024
 

@@ -36,11 +36,13 @@ _GONE_REMEDY: Final = (
     "The cluster no longer has the changes after resource version {}. Start a new watch without a version, which "
     "sends all objects again, or use an Informer, which does that by itself"
 )
-_REMEDIES: Final = {
-    401: "Connect again with valid credentials",
-    403: "Grant this user the verb watch on the resource",
-    404: "Check that the resource exists, and that its CRD was not deleted",
-}
+_REMEDIES: Final = frozendict(
+    {
+        401: "Connect again with valid credentials",
+        403: "Grant this user the verb watch on the resource",
+        404: "Check that the resource exists, and that its CRD was not deleted",
+    }
+)
 _OTHER_REMEDY: Final = (
     "Check the arguments of the watch, and that the kubeconfig is that of the running cluster"
 )

@@ -4,7 +4,7 @@ import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from contextlib import asynccontextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from kube.actors.api_server import ApiServer
 from kube.actors.runtime.system import ActorSystem
@@ -48,7 +48,6 @@ from kube.apiserver.webhook.in_process import InProcessWebhooks
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
-from kube.base.on_demand import LazyModule
 from kube.base.wire.pem import certificates_to_der
 from kube.client.interface import Transport
 from kube.client.isolation import CopyingTransport
@@ -60,16 +59,13 @@ from kube.cluster.impersonation import ImpersonatingBackend
 from kube.cri.programs.rules import has_rule
 from kube.kubelet.simulated.pod_rules import iter_endless_containers
 from kube.store.kv import Store
-
-if TYPE_CHECKING:
-    from kube.apiserver import external_metrics
-    from kube.apiserver.coordination import stored_version
-    from kube.apiserver.endpoints.pods.in_process import LocalPodStreams
-    from kube.client.kubeconfig.kubeconfig import Kubeconfig
-    from kube.sdk.client import Client
-else:
-    external_metrics = LazyModule("kube.apiserver.external_metrics")
-    stored_version = LazyModule("kube.apiserver.coordination.stored_version")
+lazy from kube.apiserver import external_metrics
+lazy from kube.apiserver.coordination import stored_version
+lazy from kube.apiserver.endpoints.pods.in_process import LocalPodStreams
+lazy from kube.client.kubeconfig.kubeconfig import Kubeconfig, build_kubeconfig
+lazy from kube.client.traced import TracedTransport
+lazy from kube.controllers.kwok.validation import read_stage
+lazy from kube.sdk.client import Client
 
 _CreateReporter = Callable[[VerbDispatcher], Callable[[], Awaitable[bytes]]]
 
@@ -202,13 +198,9 @@ class ClusterApiServer:
         system: ActorSystem,
         find_kubelet: FindKubelet,
         documents: Mapping[str, bytes],
-    ) -> "Client":
-        from kube.sdk.client import Client  # noqa: PLC0415  # lazy import: the cluster's own components don't use it
-
+    ) -> Client:
         transport: Transport = CopyingTransport(LocalTransport(backend, user), system.backpressure)
         if (tracer := system.causes.tracer) is not None:
-            from kube.client.traced import TracedTransport  # noqa: PLC0415  # lazy import: few clusters are traced
-
             transport = TracedTransport(transport, tracer)
         client = Client(
             transport,
@@ -224,7 +216,7 @@ class ClusterApiServer:
             ),
         )
 
-        def impersonate(name: str, groups: tuple[str, ...]) -> "Client":
+        def impersonate(name: str, groups: tuple[str, ...]) -> Client:
             other = ImpersonatingBackend(backend, self.loopback, name, groups)
             return self._new_client(
                 user, namespace, other, system=system, find_kubelet=find_kubelet, documents=documents
@@ -235,9 +227,7 @@ class ClusterApiServer:
 
     def _create_pod_streams(
         self, find_kubelet: FindKubelet, user: UserInfo, backend: Backend
-    ) -> "LocalPodStreams":
-        from kube.apiserver.endpoints.pods.in_process import LocalPodStreams  # noqa: PLC0415  # lazy import: not needed at startup
-
+    ) -> LocalPodStreams:
         instance = self.loopback.instance
         if instance is None:
             raise RuntimeError("the cluster is not running")
@@ -316,12 +306,12 @@ class ClusterApiServer:
                 await self.loopback.instance.stop_http()
 
     @property
-    def client(self) -> "Client":
+    def client(self) -> Client:
         if self._client is None:
             self._client = self.create_client(ADMIN, "default")
         return self._client
 
-    def create_client(self, user: UserInfo, namespace: str, backend: Backend | None = None) -> "Client":
+    def create_client(self, user: UserInfo, namespace: str, backend: Backend | None = None) -> Client:
         """Returns a new in-process client, which the caller must close."""
         if self._make_client is None:
             raise RuntimeError("the cluster is not running")
@@ -344,7 +334,7 @@ class ClusterApiServer:
         """
         return (self.url, self.authority.certificate) if self.url else None
 
-    def kubeconfig(self, name: str) -> "Kubeconfig":
+    def kubeconfig(self, name: str) -> Kubeconfig:
         """Returns the admin kubeconfig. Raises RuntimeError if the server is not listening."""
         if self._server is None and (self.url or self._config.listen):
             raise RuntimeError("the cluster is not running")
@@ -353,15 +343,13 @@ class ClusterApiServer:
         return self._build_kubeconfig(name, self.url)
 
     @asynccontextmanager
-    async def expose(self) -> AsyncIterator["Kubeconfig"]:
+    async def expose(self) -> AsyncIterator[Kubeconfig]:
         """Yields an admin kubeconfig. A server that does not listen does so on loopback until the block ends."""
         assert self.loopback.instance is not None
         async with self.loopback.instance.serve_temporarily() as url:
             yield self._build_kubeconfig("kube-actors", url)
 
-    def _build_kubeconfig(self, name: str, url: str) -> "Kubeconfig":
-        from kube.client.kubeconfig.kubeconfig import build_kubeconfig  # noqa: PLC0415  # lazy import: most programs need no kubeconfig
-
+    def _build_kubeconfig(self, name: str, url: str) -> Kubeconfig:
         pair = self._administrator()
         given = cast("tuple[bytes, bytes] | None", self._config.serving_certificate)
         # Clients that ignore tls-server-name get the given certificate. Its issuers may vouch for other servers too.
@@ -377,6 +365,4 @@ class ClusterApiServer:
 
 
 def _check_kwok_stage(stage: Any) -> None:
-    from kube.controllers.kwok.validation import read_stage  # noqa: PLC0415  # lazy import: few clusters have Stages
-
     read_stage(stage)

@@ -49,7 +49,7 @@ def check_member(front: StoreFrontend, replica: MemberWithStorage) -> str:
     return ", ".join(f"alarm {alarm.type.name}" for alarm in replica.member.machine.alarms)
 
 
-async def check_endpoint(etcd: "Etcd3Store", index: int) -> str:
+async def check_endpoint(etcd: Etcd3Store, index: int) -> str:
     try:
         async with asyncio.timeout(TIMEOUT_SECONDS):
             return await etcd.check_endpoint(index)

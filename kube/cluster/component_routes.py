@@ -11,13 +11,15 @@ from kube.apiserver.interception import Routes
 from kube.apiserver.testbench.routes import parse_parameters
 from kube.cluster.components import CONTROLLER_MANAGER_NAME, SCHEDULER_NAME
 
-_COMPONENTS: Final = {
-    SCHEDULER_NAME: SCHEDULER_NAME,
-    "kube-scheduler": SCHEDULER_NAME,
-    CONTROLLER_MANAGER_NAME: CONTROLLER_MANAGER_NAME,
-    "kube-controller-manager": CONTROLLER_MANAGER_NAME,
-    "controllers": CONTROLLER_MANAGER_NAME,
-}
+_COMPONENTS: Final = frozendict(
+    {
+        SCHEDULER_NAME: SCHEDULER_NAME,
+        "kube-scheduler": SCHEDULER_NAME,
+        CONTROLLER_MANAGER_NAME: CONTROLLER_MANAGER_NAME,
+        "kube-controller-manager": CONTROLLER_MANAGER_NAME,
+        "controllers": CONTROLLER_MANAGER_NAME,
+    }
+)
 
 
 class _Cluster(Protocol):

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -27,12 +27,14 @@ from kube.controllers.framework.interface import Environment, ManagedController
 from kube.controllers.initializers import INITIALIZERS, ControllerSettings, controller_factories
 from kube.controllers.names import TRUST_BUNDLE_PUBLISHER
 from kube.kubelet.config import AlwaysHealthyNodeConfig
-
-if TYPE_CHECKING:
-    from kube.autoscaler.provider import CloudProvider
-    from kube.client.skipped_renewals import SkippedRenewals
-    from kube.controllers.kwok.controller import SimulatedMachines
-    from kube.scheduler.config.load import SchedulerConfiguration
+lazy from kube.actors.scheduler.actor import SchedulerActor
+lazy from kube.actors.scheduler.host_plugins import guard_plugin_factory
+lazy from kube.autoscaler.controller import ClusterAutoscaler
+lazy from kube.autoscaler.provider import CloudProvider
+lazy from kube.client.skipped_renewals import SkippedRenewals
+lazy from kube.controllers.kwok.controller import SimulatedMachines
+lazy from kube.controllers.service import ServiceController
+lazy from kube.scheduler.config.load import SchedulerConfiguration, load_scheduler_config
 
 SCHEDULER_NAME: Final = "scheduler"
 CONTROLLER_MANAGER_NAME: Final = "controller-manager"
@@ -48,11 +50,11 @@ class ClusterComponents:
         api: ClusterApiServer,
         transport: Callable[[str, UserInfo], Transport],
         *,
-        machines: "SimulatedMachines",
-        cloud: "CloudProvider | None",
+        machines: SimulatedMachines,
+        cloud: CloudProvider | None,
         candidacy: LeaderElectionSettings | None,
-        scheduler: "SchedulerConfiguration | None",
-        skipped_renewals: "SkippedRenewals",
+        scheduler: SchedulerConfiguration | None,
+        skipped_renewals: SkippedRenewals,
     ) -> None:
         self._skipped_renewals = skipped_renewals
         self.detector = MutationDetector() if config.detect_mutations else None
@@ -112,8 +114,6 @@ class ClusterComponents:
         await system.stop_actor(self._running.pop(name))
 
     def _create_scheduler(self, transport: Transport) -> Actor[Any]:
-        from kube.actors.scheduler.actor import SchedulerActor  # noqa: PLC0415  # lazy import: a cluster without a scheduler needs no NumPy
-
         found = self._scheduler_configuration
         options = {} if found is None else found.to_scheduler_kwargs()
         resources = stored_resources_table(self._api.features)
@@ -157,9 +157,7 @@ class ClusterComponents:
             activated=self._activated,
         )
 
-    def _create_autoscaler(self, cloud: "CloudProvider", environment: Environment) -> ManagedController:
-        from kube.autoscaler.controller import ClusterAutoscaler  # noqa: PLC0415  # lazy import: few clusters have one
-
+    def _create_autoscaler(self, cloud: CloudProvider, environment: Environment) -> ManagedController:
         found, script = self._scheduler_configuration, self._config.script
         profiles = {} if found is None else {"profiles": found.profiles, "registry": found.registry}
         options = None if script is None else script.autoscaler
@@ -167,21 +165,16 @@ class ClusterComponents:
 
 
 def _create_service_controller(environment: Environment) -> ManagedController:
-    from kube.controllers.service import ServiceController  # noqa: PLC0415  # lazy import: few Services are load balancers
-
     return ServiceController(environment)
 
 
-def load_scheduler_configuration(config: ClusterConfig) -> "SchedulerConfiguration | None":
+def load_scheduler_configuration(config: ClusterConfig) -> SchedulerConfiguration | None:
     """Loads the scheduler's configuration, or returns None if the defaults apply. Raises ConfigurationError,
     or OSError if the file can't be read.
     """
     source = config.scheduler_config
     if source is None and not config.scheduler_plugins:
         return None
-    from kube.actors.scheduler.host_plugins import guard_plugin_factory  # noqa: PLC0415  # lazy import: imports NumPy
-    from kube.scheduler.config.load import load_scheduler_config  # noqa: PLC0415  # lazy import: most clusters have the default scheduler
-
     plugins = {name: guard_plugin_factory(each) for name, each in config.scheduler_plugins.items()}
     if isinstance(source, (str, Path)):
         found = load_scheduler_config(expand_path(source).read_bytes(), plugins, str(source))

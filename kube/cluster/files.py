@@ -6,7 +6,7 @@ All functions raise ConfigurationError, and OSError for a file that can't be rea
 import os
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -36,13 +36,12 @@ from kube.client.kubeconfig import kubeconfig
 from kube.cri.programs.rule_syntax import build_rules, parse_rules
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.tracing import configuration as tracing
+lazy from kube.apiserver.authentication.configuration_file import load_configuration
+lazy from kube.apiserver.authorization import configuration_file
+lazy from kube.apiserver.authorization.configuration_file import AuthorizationWebhook
 
-if TYPE_CHECKING:
-    from kube.apiserver.authorization.configuration_file import AuthorizationWebhook
-
-T = TypeVar("T")
 Given = str | os.PathLike[str] | Mapping[str, Any]
-Reader = Callable[[Any, str], T]
+type Reader[T] = Callable[[Any, str], T]
 """Parses a configuration. It takes the content (bytes or Python values, as for ``ConfigFile``) and a name for
 error messages.
 """
@@ -123,24 +122,24 @@ def _read_serving_certificate(given: Any) -> tuple[bytes, bytes]:
     )
 
 
-_AUTHENTICATION_FILE_READERS: Final[Mapping[str, Callable[[Any], object]]] = {
-    "client_ca": lambda path: _read_key_from_file_or_pem(path, pem.normalize_certificates),
-    "signing_key": lambda path: _read_key_from_file_or_pem(
-        path, lambda data: SigningKey(pem.normalize_private_key(data))
-    ),
-    "other_keys": lambda paths: tuple(
-        key
-        for path in ([paths] if isinstance(paths, bytes | str | os.PathLike) else paths)
-        for key in _read_key_from_file_or_pem(path, load_public_keys)
-    ),
-    "webhook": lambda path: ReviewWebhook(target=_read_webhook_kubeconfig(path)),
-}
+_AUTHENTICATION_FILE_READERS: Final[Mapping[str, Callable[[Any], object]]] = frozendict(
+    {
+        "client_ca": lambda path: _read_key_from_file_or_pem(path, pem.normalize_certificates),
+        "signing_key": lambda path: _read_key_from_file_or_pem(
+            path, lambda data: SigningKey(pem.normalize_private_key(data))
+        ),
+        "other_keys": lambda paths: tuple(
+            key
+            for path in ([paths] if isinstance(paths, bytes | str | os.PathLike) else paths)
+            for key in _read_key_from_file_or_pem(path, load_public_keys)
+        ),
+        "webhook": lambda path: ReviewWebhook(target=_read_webhook_kubeconfig(path)),
+    }
+)
 """Maps each authentication setting that can name a file to the function that reads the file."""
 
 
 def _load_authentication_options(given: Given) -> AuthenticationOptions:
-    from kube.apiserver.authentication.configuration_file import load_configuration  # noqa: PLC0415  # lazy import: imports CEL
-
     files: dict[str, Any] = {}
     if isinstance(given, Mapping):
         files = {
@@ -156,8 +155,6 @@ def _load_authentication_options(given: Given) -> AuthenticationOptions:
 
 
 def read_authorization_options(given: Given) -> AuthorizationOptions:
-    from kube.apiserver.authorization import configuration_file  # noqa: PLC0415  # lazy import: imports CEL
-
     def read(content: Any, source: str) -> AuthorizationOptions:
         found = configuration_file.load_configuration(content, source).authorizers
         webhooks = tuple(_to_webhook_authorization(each.webhook) for each in found if each.webhook)
@@ -174,7 +171,7 @@ def _read_webhook_kubeconfig(path: str | os.PathLike[str]) -> Target:
         raise ConfigurationError(str(error) if str(path) in str(error) else f"{path}: {error}") from None
 
 
-def _to_webhook_authorization(config: "AuthorizationWebhook") -> WebhookAuthorization:
+def _to_webhook_authorization(config: AuthorizationWebhook) -> WebhookAuthorization:
     target = _read_webhook_kubeconfig(Path(config.connection_info.kube_config_file or ""))
     authorized, unauthorized = (
         duration_seconds(kept) if is_kept else 0.0
@@ -210,19 +207,21 @@ def load_webhook_target(path: Path) -> Target:
     return Target(url=normalize_url(connection.server), trust=trust, headers=headers, is_guarded=False)
 
 
-ARGUMENT_PARSERS: Final[Mapping[str, Callable[[Given], object]]] = {
-    "audit": _parse_audit_options,
-    "authentication": _load_authentication_options,
-    "authorization": read_authorization_options,
-    "encryption": lambda given: _load_config_from_mapping_or_file(
-        given, "encryption", _read_encryption_config
-    ),
-    "programs": _read_image_program_rules,
-    "serving_certificate": _read_serving_certificate,
-    "simulation": lambda given: _load_config_from_mapping_or_file(
-        given, "simulation", lambda *file: ConfigFile(*file).decode(ClusterScript)
-    ),
-    "tokens": _read_static_token_users,
-    "tracing": lambda given: _load_config_from_mapping_or_file(given, "tracing", tracing.read),
-}
+ARGUMENT_PARSERS: Final[Mapping[str, Callable[[Given], object]]] = frozendict(
+    {
+        "audit": _parse_audit_options,
+        "authentication": _load_authentication_options,
+        "authorization": read_authorization_options,
+        "encryption": lambda given: _load_config_from_mapping_or_file(
+            given, "encryption", _read_encryption_config
+        ),
+        "programs": _read_image_program_rules,
+        "serving_certificate": _read_serving_certificate,
+        "simulation": lambda given: _load_config_from_mapping_or_file(
+            given, "simulation", lambda *file: ConfigFile(*file).decode(ClusterScript)
+        ),
+        "tokens": _read_static_token_users,
+        "tracing": lambda given: _load_config_from_mapping_or_file(given, "tracing", tracing.read),
+    }
+)
 """Maps each ``Cluster`` argument name to the function that parses it."""

@@ -7,7 +7,7 @@ cleanup as soon as it exists, so a start that fails or is cancelled at any point
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Final, cast
+from typing import Final, cast
 
 from kube.actors.node.machine import KubeletNode
 from kube.actors.runtime.system import ActorSystem
@@ -22,7 +22,7 @@ from kube.base.clock import Clock, LoopClock, StallTolerantClock, get_non_jumpin
 from kube.base.concurrency.offload import run_in_thread
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.metrics import Metrics
-from kube.base.on_demand import LazyModule, LazyObject
+from kube.base.on_demand import LazyObject
 from kube.base.unpatched import asyncio
 from kube.client.interface import Transport
 from kube.cluster.api import ClusterApiServer
@@ -43,17 +43,14 @@ from kube.cluster.start import StartupTaskRunner
 from kube.cluster.store import ClusterStore
 from kube.health.evidence import attribute_findings
 from kube.store.kv import Store
-
-if TYPE_CHECKING:
-    from kube.actors.embedded_store import EmbeddedStore
-    from kube.cluster import manifests
-    from kube.controllers.kwok.controller import SimulatedMachines
-    from kube.cri.programs import preflight
-    from kube.scheduler.config.load import SchedulerConfiguration
-    from kube.tracing.options import TracingOptions
-else:
-    manifests = LazyModule("kube.cluster.manifests")
-    preflight = LazyModule("kube.cri.programs.preflight")
+lazy from kube.actors.embedded_store import EmbeddedStore
+lazy from kube.cluster import manifests
+lazy from kube.cluster.host_access import HostPortPublisher
+lazy from kube.controllers.kwok.controller import SimulatedMachines
+lazy from kube.cri.programs import preflight
+lazy from kube.scheduler.config.load import SchedulerConfiguration
+lazy from kube.tracing.options import TracingOptions
+lazy from kube.tracing.tracing import ClusterTracing
 
 _COMPONENTS_STOP_SECONDS: Final = 6.0
 """Without a quorum, up to three leaders each try in vain for a second to release their Lease."""
@@ -69,7 +66,7 @@ class ClusterLifecycle:
         *,
         api: ClusterApiServer,
         clock: Clock,
-        scheduler: "SchedulerConfiguration | None",
+        scheduler: SchedulerConfiguration | None,
         nodes: dict[str, KubeletNode],
         published: dict[str, int],
     ) -> None:
@@ -104,8 +101,6 @@ class ClusterLifecycle:
         rng = SeededRandom.system() if config.seed is None else SeededRandom(config.seed)
         metrics, causes = Metrics(), None
         if config.tracing is not None:
-            from kube.tracing.tracing import ClusterTracing  # noqa: PLC0415  # lazy import: few clusters are traced
-
             options = cast("TracingOptions | str", config.tracing)
             clock = get_non_jumping_clock(self.clock.clock)
             tracing = ClusterTracing(options, clock, rng.fork("traces"), metrics)
@@ -304,8 +299,6 @@ class ClusterLifecycle:
         await wait_until_usable(self.steps, self.system, self._api.reader, controllers, started)
 
     async def _open_host_ports(self, run: RunningCluster) -> None:
-        from kube.cluster.host_access import HostPortPublisher  # noqa: PLC0415  # lazy import: few clusters need it
-
         access = HostPortPublisher(self._config, self.system, run.machines, self._nodes)
         self.cleanup.resources.callback(self._published.clear)
         self.cleanup.resources.push_async_callback(access.aclose)
@@ -321,7 +314,7 @@ class ClusterLifecycle:
         update = self._manifest_update or await self._create_manifest_update(run)
         await update.finish(self.steps)
 
-    async def _create_manifest_update(self, run: RunningCluster) -> "manifests.ManifestUpdate":
+    async def _create_manifest_update(self, run: RunningCluster) -> manifests.ManifestUpdate:
         record, client = manifests.ManifestRecord(run.store), self._api.client
         if (registry := run.membership.registry) is not None:
             is_replica = self.store.directory is not None or not await registry.is_alone()

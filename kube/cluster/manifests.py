@@ -34,6 +34,7 @@ from kube.sdk.lenient_apply import LenientApplyClient
 from kube.sdk.sources import KINDS_APPLIED_FIRST, ManifestItem
 from kube.store.errors import NoSpaceError
 from kube.store.kv import Store
+lazy from kube.sdk.served_api import read_served_api
 
 _DIGESTS_KEY: Final = b"/kube-actors/manifests"
 """Holds a digest of each applied manifest, and the ID of each object that an unfinished start may have overwritten.
@@ -76,8 +77,6 @@ class ManifestRecord(NamedTuple):
 async def read_manifests(source: Any, client: Client) -> list[ManifestItem]:
     if not manifest_reader.is_slow_to_read(source):
         return manifest_reader.read_manifests(source)
-    from kube.sdk.served_api import read_served_api  # noqa: PLC0415  # lazy import: only charts need it
-
     import_packages(("urllib.request",))
     api = await read_served_api(client)
     read = partial(manifest_reader.read_manifests, source, api=api)

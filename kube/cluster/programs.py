@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from kube.actors.network.loopback_ports import RealNodeNetworkAccess
 from kube.actors.network.programs.faults import LocalNodes
@@ -27,10 +27,8 @@ from kube.kubelet.programs.volumes import open_provisioned_volumes
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
 from kube.sdk.programs.program import connect_over_https, enter_shared_process, require_token
 from kube.store.kv import Store
-
-if TYPE_CHECKING:
-    from kube.cri.node_runtime import NodeRuntime
-    from kube.sdk.client import Client
+lazy from kube.cri.node_runtime import NodeRuntime
+lazy from kube.sdk.client import Client
 
 
 class ClusterPrograms:
@@ -104,7 +102,7 @@ class ClusterPrograms:
                 "pass --data-dir or data_dir too"
             )
 
-    def _create_pod_client(self, context: ContainerContext) -> "Client":
+    def _create_pod_client(self, context: ContainerContext) -> Client:
         pod = context.pod
         if pod is None:
             return connect_over_https(context)
@@ -113,5 +111,5 @@ class ClusterPrograms:
         return self._api.create_client(user, context.namespace, PodBackend(self._api.loopback, token_file))
 
 
-def _list_real_node_runtimes(nodes: Mapping[str, KubeletNode]) -> list["NodeRuntime"]:
+def _list_real_node_runtimes(nodes: Mapping[str, KubeletNode]) -> list[NodeRuntime]:
     return [node.machine for node in nodes.values() if hasattr(node, "machine")]

@@ -21,6 +21,7 @@ from kube.cri.programs.rules import has_rule
 from kube.kubelet.container import all_containers
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.pods.container_stop import ContainerStopper
+lazy from kube.cri.programs.rule_syntax import parse_host_images
 
 _MAX_NAMES: Final = 10
 
@@ -52,8 +53,6 @@ class ProgramShutdown:
     async def _stop_pods(self, nodes: Iterable[KubeletNode]) -> None:
         rules = self._config.image_rules
         if self._config.host_images:
-            from kube.cri.programs.rule_syntax import parse_host_images  # noqa: PLC0415  # lazy import: rarely needed
-
             rules = (*rules, *parse_host_images(self._config.host_images))
         async with TaskOwner("shutdown") as tasks:
             stops: list[Coroutine[Any, Any, list[str]]] = []

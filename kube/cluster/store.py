@@ -2,7 +2,7 @@
 
 from contextlib import AsyncExitStack
 from pathlib import Path
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from msgspec.structs import force_setattr
 
@@ -10,7 +10,6 @@ from kube.actors.embedded_store import connect_to_etcd, create_store, serve_etcd
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_store_member_actors
 from kube.base.chance import SeededRandom
-from kube.base.on_demand import LazyModule
 from kube.cluster.config import ClusterConfig
 from kube.cluster.ownership.other_kubernetes import require_no_other_kubernetes
 from kube.cluster.plan import StoreKind
@@ -19,18 +18,14 @@ from kube.store.config import StoreConfig
 from kube.store.front import DeferredWrites
 from kube.store.kv import Store
 from kube.store.metrics import add_raft_metrics
-
-if TYPE_CHECKING:
-    from kube.cluster.ownership import directory as directories
-else:
-    directories = LazyModule("kube.cluster.ownership.directory")
+lazy from kube.cluster.ownership import directory as directories
+lazy from kube.snapshots.store import restore_snapshot_into_store
+lazy from kube.store.wal.member_count import read_member_count
 
 
 def adopt_stored_replicas(config: ClusterConfig) -> None:
     """Completes a new configuration that was given no ``replicas``."""
     if config.data_dir is not None and config.store is None:
-        from kube.store.wal.member_count import read_member_count  # noqa: PLC0415  # lazy import: most clusters are in memory
-
         force_setattr(config, "replicas", read_member_count(Path(config.data_dir), config.replicas))
 
 
@@ -91,8 +86,6 @@ class ClusterStore:
             deferred=self._deferred,
         )
         if (original := self._config.snapshot_contents) is not None:
-            from kube.snapshots.store import restore_snapshot_into_store  # noqa: PLC0415  # lazy import: rarely needed
-
             restore_snapshot_into_store(
                 store.front, original, cast("bytes", self._config.encryption), rng.fork("snapshot")
             )

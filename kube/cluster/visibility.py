@@ -18,6 +18,7 @@ from kube.cluster.config import ClusterConfig
 from kube.cluster.names import EMBEDDED_KEY, ClusterNameError, Facts, reserve_cluster_name
 from kube.dashboard.interface import ObservedCluster
 from kube.etcd.client.config import Etcd3Config
+lazy from kube.dashboard.server import Dashboard
 
 
 class _Cluster(ObservedCluster, Protocol):
@@ -81,8 +82,6 @@ async def renew_kubeconfig(
 @asynccontextmanager
 async def make_visible(cluster: _Cluster, name: str) -> AsyncIterator[str]:
     """Implements ``Cluster(name=...)``, and yields the dashboard's link. Raises ListenError."""
-    from kube.dashboard.server import Dashboard  # noqa: PLC0415  # lazy import: kube up seldom needs it
-
     async with AsyncExitStack() as parts:
         page = Dashboard(cluster)
         parts.push_async_callback(page.stop)

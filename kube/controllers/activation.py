@@ -100,54 +100,66 @@ _VOLUMES: Final = ("", "v1", "persistentvolumes")
 _JOBS: Final = ("batch", "v1", "jobs")
 _CSRS: Final = ("certificates.k8s.io", "v1", "certificatesigningrequests")
 
-ACTIVATION: Final[Mapping[str, Mapping[Resource, Callable[[Any], bool]]]] = {
-    "daemonset": {("apps", "v1", "daemonsets"): _always_true},
-    "job": {_JOBS: _always_true, _PODS: _may_be_tracked_by_job},
-    "statefulset": {("apps", "v1", "statefulsets"): _always_true},
-    "replicationcontroller": {("", "v1", "replicationcontrollers"): _always_true},
-    "endpointslice": {_SERVICES: _has_selector},
-    "endpoint": {_SERVICES: _has_selector, ("", "v1", "endpoints"): _is_from_endpoints_controller},
-    "csrapproving": {_CSRS: _always_true},
-    "kubelet-serving-approver": {_CSRS: _always_true},
-    "csrsigning": {_CSRS: _always_true},
-    "csrcleaner": {_CSRS: _always_true},
-    "podcertificaterequest-cleaner": {("certificates.k8s.io", "v1", "podcertificaterequests"): _always_true},
-    "legacy-serviceaccount-token-cleaner": {("", "v1", "secrets"): _is_service_account_token},
-    "ttl-after-finished": {_JOBS: _always_true},
-    "cronjob": {("batch", "v1", "cronjobs"): _always_true},
-    "horizontalpodautoscaling": {("autoscaling", "v2", "horizontalpodautoscalers"): _always_true},
-    "resourcequota": {("", "v1", "resourcequotas"): _always_true},
-    "disruption": {("policy", "v1", "poddisruptionbudgets"): _always_true, _PODS: _has_disruption_condition},
-    "persistentvolume-binder": {_PVCS: _always_true, _VOLUMES: _always_true},
-    "attachdetach": {
-        _VOLUMES: _has_csi_driver,
-        _PODS: _has_migrated_inline_volume,
-        ("storage.k8s.io", "v1", "volumeattachments"): _always_true,
-    },
-    "persistentvolume-expander": {_PVCS: _requests_expansion},
-    "pvc-protection": {_PVCS: _always_true},
-    "pv-protection": {_VOLUMES: _always_true},
-    "volumeattributesclass-protection": {("storage.k8s.io", "v1", "volumeattributesclasses"): _always_true},
-    "ephemeral-volume": {_PODS: has_ephemeral_volume},
-    "device-taint-eviction": {
-        ("resource.k8s.io", "v1", "devicetaintrules"): _always_true,
-        _PODS: _has_resource_claims,
-    },
-    "podgroup-protection": {POD_GROUPS: _always_true},
-    "podgroup-claims": {POD_GROUPS: _pod_group_has_resource_claims},
-    "resourceclaim": {_PODS: _has_resource_claims, ("resource.k8s.io", "v1", "resourceclaims"): _always_true},
-    "service-cidr": {("networking.k8s.io", "v1", "servicecidrs"): _is_custom_or_terminating_cidr},
-    "service": {_SERVICES: lacks_load_balancer},
-    "ttl": {_NODES: _lacks_ttl_annotation},
-    "kwok": {
-        _NODES: _is_kwok_node,
-        ("apiextensions.k8s.io", "v1", "customresourcedefinitions"): _is_kwok_crd,
-    },
-    "svm": {("storagemigration.k8s.io", "v1", "storageversionmigrations"): _always_true},
-    "validatingadmissionpolicy-status": {
-        ("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies"): _always_true
-    },
-}
+ACTIVATION: Final[Mapping[str, Mapping[Resource, Callable[[Any], bool]]]] = frozendict(
+    {
+        "daemonset": {("apps", "v1", "daemonsets"): _always_true},
+        "job": {_JOBS: _always_true, _PODS: _may_be_tracked_by_job},
+        "statefulset": {("apps", "v1", "statefulsets"): _always_true},
+        "replicationcontroller": {("", "v1", "replicationcontrollers"): _always_true},
+        "endpointslice": {_SERVICES: _has_selector},
+        "endpoint": {_SERVICES: _has_selector, ("", "v1", "endpoints"): _is_from_endpoints_controller},
+        "csrapproving": {_CSRS: _always_true},
+        "kubelet-serving-approver": {_CSRS: _always_true},
+        "csrsigning": {_CSRS: _always_true},
+        "csrcleaner": {_CSRS: _always_true},
+        "podcertificaterequest-cleaner": {
+            ("certificates.k8s.io", "v1", "podcertificaterequests"): _always_true
+        },
+        "legacy-serviceaccount-token-cleaner": {("", "v1", "secrets"): _is_service_account_token},
+        "ttl-after-finished": {_JOBS: _always_true},
+        "cronjob": {("batch", "v1", "cronjobs"): _always_true},
+        "horizontalpodautoscaling": {("autoscaling", "v2", "horizontalpodautoscalers"): _always_true},
+        "resourcequota": {("", "v1", "resourcequotas"): _always_true},
+        "disruption": {
+            ("policy", "v1", "poddisruptionbudgets"): _always_true,
+            _PODS: _has_disruption_condition,
+        },
+        "persistentvolume-binder": {_PVCS: _always_true, _VOLUMES: _always_true},
+        "attachdetach": {
+            _VOLUMES: _has_csi_driver,
+            _PODS: _has_migrated_inline_volume,
+            ("storage.k8s.io", "v1", "volumeattachments"): _always_true,
+        },
+        "persistentvolume-expander": {_PVCS: _requests_expansion},
+        "pvc-protection": {_PVCS: _always_true},
+        "pv-protection": {_VOLUMES: _always_true},
+        "volumeattributesclass-protection": {
+            ("storage.k8s.io", "v1", "volumeattributesclasses"): _always_true
+        },
+        "ephemeral-volume": {_PODS: has_ephemeral_volume},
+        "device-taint-eviction": {
+            ("resource.k8s.io", "v1", "devicetaintrules"): _always_true,
+            _PODS: _has_resource_claims,
+        },
+        "podgroup-protection": {POD_GROUPS: _always_true},
+        "podgroup-claims": {POD_GROUPS: _pod_group_has_resource_claims},
+        "resourceclaim": {
+            _PODS: _has_resource_claims,
+            ("resource.k8s.io", "v1", "resourceclaims"): _always_true,
+        },
+        "service-cidr": {("networking.k8s.io", "v1", "servicecidrs"): _is_custom_or_terminating_cidr},
+        "service": {_SERVICES: lacks_load_balancer},
+        "ttl": {_NODES: _lacks_ttl_annotation},
+        "kwok": {
+            _NODES: _is_kwok_node,
+            ("apiextensions.k8s.io", "v1", "customresourcedefinitions"): _is_kwok_crd,
+        },
+        "svm": {("storagemigration.k8s.io", "v1", "storageversionmigrations"): _always_true},
+        "validatingadmissionpolicy-status": {
+            ("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies"): _always_true
+        },
+    }
+)
 """Maps each controller name to one predicate per watched resource. The controller starts as soon as an object
 satisfies a predicate.
 """

@@ -131,62 +131,64 @@ def _build_endpoint_slice_gauges(prefix: str, manager: str, most: int) -> tuple[
     )
 
 
-GAUGES_BY_CONTROLLER: Final[Mapping[str, tuple[CacheGauge, ...]]] = {
-    "attachdetach": (
-        CacheGauge(
-            "attachdetach_controller_total_volumes",
-            "Volumes that are attached, or should be.",
-            _ATTACHMENTS,
-            _count_volumes_by_state,
-            ("plugin_name", "state"),
+GAUGES_BY_CONTROLLER: Final[Mapping[str, tuple[CacheGauge, ...]]] = frozendict(
+    {
+        "attachdetach": (
+            CacheGauge(
+                "attachdetach_controller_total_volumes",
+                "Volumes that are attached, or should be.",
+                _ATTACHMENTS,
+                _count_volumes_by_state,
+                ("plugin_name", "state"),
+            ),
+            CacheGauge(
+                "storage_count_attachable_volumes_in_use",
+                "Volumes that are attached to each node.",
+                _ATTACHMENTS,
+                _count_volumes_in_use,
+                ("node", "volume_plugin"),
+            ),
         ),
-        CacheGauge(
-            "storage_count_attachable_volumes_in_use",
-            "Volumes that are attached to each node.",
-            _ATTACHMENTS,
-            _count_volumes_in_use,
-            ("node", "volume_plugin"),
+        "endpointslice": (
+            *_build_endpoint_slice_gauges("endpoint_slice_controller", SLICES_OF_SERVICES, MAX_ENDPOINTS),
+            CacheGauge(
+                "endpoint_slice_controller_services_count_by_traffic_distribution",
+                "Services by traffic distribution.",
+                ("", "v1", "services"),
+                _count_traffic_distributions,
+                ("traffic_distribution",),
+            ),
         ),
-    ),
-    "endpointslice": (
-        *_build_endpoint_slice_gauges("endpoint_slice_controller", SLICES_OF_SERVICES, MAX_ENDPOINTS),
-        CacheGauge(
-            "endpoint_slice_controller_services_count_by_traffic_distribution",
-            "Services by traffic distribution.",
-            ("", "v1", "services"),
-            _count_traffic_distributions,
-            ("traffic_distribution",),
+        "endpointslicemirroring": _build_endpoint_slice_gauges(
+            "endpoint_slice_mirroring_controller", MIRRORING, MAX_ADDRESSES
         ),
-    ),
-    "endpointslicemirroring": _build_endpoint_slice_gauges(
-        "endpoint_slice_mirroring_controller", MIRRORING, MAX_ADDRESSES
-    ),
-    "horizontalpodautoscaling": (
-        CacheGauge(
-            "horizontal_pod_autoscaler_controller_num_horizontal_pod_autoscalers",
-            "Number of HorizontalPodAutoscalers.",
-            _AUTOSCALERS,
-            _collect_object_count,
+        "horizontalpodautoscaling": (
+            CacheGauge(
+                "horizontal_pod_autoscaler_controller_num_horizontal_pod_autoscalers",
+                "Number of HorizontalPodAutoscalers.",
+                _AUTOSCALERS,
+                _collect_object_count,
+            ),
+            CacheGauge(
+                "horizontal_pod_autoscaler_controller_desired_replicas",
+                "Desired replicas of each HorizontalPodAutoscaler.",
+                _AUTOSCALERS,
+                _collect_desired_replicas,
+                ("namespace", "hpa_name"),
+            ),
         ),
-        CacheGauge(
-            "horizontal_pod_autoscaler_controller_desired_replicas",
-            "Desired replicas of each HorizontalPodAutoscaler.",
-            _AUTOSCALERS,
-            _collect_desired_replicas,
-            ("namespace", "hpa_name"),
+        "nodelifecycle": tuple(
+            CacheGauge(
+                f"node_collector_{name}", text, _NODES, partial(_collect_metric_per_zone, measure), ("zone",)
+            )
+            for name, text, measure in (
+                ("zone_size", "Nodes of each zone.", len),
+                ("zone_health", "Percentage of ready nodes.", lambda ready: 100 * sum(ready) / len(ready)),
+                ("unhealthy_nodes_in_zone", "Nodes that are not ready.", lambda ready: ready.count(False)),
+            )
         ),
-    ),
-    "nodelifecycle": tuple(
-        CacheGauge(
-            f"node_collector_{name}", text, _NODES, partial(_collect_metric_per_zone, measure), ("zone",)
-        )
-        for name, text, measure in (
-            ("zone_size", "Nodes of each zone.", len),
-            ("zone_health", "Percentage of ready nodes.", lambda ready: 100 * sum(ready) / len(ready)),
-            ("unhealthy_nodes_in_zone", "Nodes that are not ready.", lambda ready: ready.count(False)),
-        )
-    ),
-}
+    }
+)
 """Maps each controller name to its gauges, which are registered only while that controller runs."""
 
 

@@ -34,22 +34,24 @@ FINALIZER_ESTIMATE_SECONDS: Final = 15
 FIRST_RETRY_SECONDS: Final = 0.25
 """The first retry delay for a namespace that is not empty yet. It doubles with each retry."""
 
-OK_CONDITIONS: Final[Mapping[str, tuple[str, str]]] = {
-    "NamespaceDeletionDiscoveryFailure": ("ResourcesDiscovered", "All resources successfully discovered"),
-    "NamespaceDeletionGroupVersionParsingFailure": (
-        "ParsedGroupVersions",
-        "All legacy kube types successfully parsed",
-    ),
-    "NamespaceDeletionContentFailure": (
-        "ContentDeleted",
-        "All content successfully deleted, may be waiting on finalization",
-    ),
-    "NamespaceContentRemaining": ("ContentRemoved", "All content successfully removed"),
-    "NamespaceFinalizersRemaining": (
-        "ContentHasNoFinalizers",
-        "All content-preserving finalizers finished",
-    ),
-}
+OK_CONDITIONS: Final[Mapping[str, tuple[str, str]]] = frozendict(
+    {
+        "NamespaceDeletionDiscoveryFailure": ("ResourcesDiscovered", "All resources successfully discovered"),
+        "NamespaceDeletionGroupVersionParsingFailure": (
+            "ParsedGroupVersions",
+            "All legacy kube types successfully parsed",
+        ),
+        "NamespaceDeletionContentFailure": (
+            "ContentDeleted",
+            "All content successfully deleted, may be waiting on finalization",
+        ),
+        "NamespaceContentRemaining": ("ContentRemoved", "All content successfully removed"),
+        "NamespaceFinalizersRemaining": (
+            "ContentHasNoFinalizers",
+            "All content-preserving finalizers finished",
+        ),
+    }
+)
 """Maps each condition type to the (reason, message) to use when its status is False. Conditions are added in
 this order.
 """
@@ -73,7 +75,7 @@ class RemainingContent(Struct, frozen=True):
     the estimate counts from the deletion of the namespace.
     """
 
-    def __add__(self, other: "RemainingContent") -> "RemainingContent":
+    def __add__(self, other: RemainingContent) -> RemainingContent:
         return RemainingContent(
             {**self.resources, **other.resources},
             Counter(self.finalizers) + Counter(other.finalizers),

@@ -98,12 +98,14 @@ class CidrSet:
         return range(max(first, 0), min(last, self.size - 1) + 1)
 
 
-_CIDR_SET_METRICS: Final[Mapping[str, tuple[str, Callable[[CidrSet], float]]]] = {
-    "cidrset_cidrs_allocations_total": ("CIDRs allocated to nodes.", lambda cidrs: cidrs.allocations),
-    "cidrset_cidrs_releases_total": ("CIDRs released by nodes.", lambda cidrs: cidrs.releases),
-    "cirdset_max_cidrs": ("Maximum number of CIDRs.", lambda cidrs: cidrs.size),  # the typo is upstream's
-    "cidrset_usage_cidrs": ("Fraction of CIDRs in use.", lambda cidrs: len(cidrs) / cidrs.size),
-}
+_CIDR_SET_METRICS: Final[Mapping[str, tuple[str, Callable[[CidrSet], float]]]] = frozendict(
+    {
+        "cidrset_cidrs_allocations_total": ("CIDRs allocated to nodes.", lambda cidrs: cidrs.allocations),
+        "cidrset_cidrs_releases_total": ("CIDRs released by nodes.", lambda cidrs: cidrs.releases),
+        "cirdset_max_cidrs": ("Maximum number of CIDRs.", lambda cidrs: cidrs.size),  # the typo is upstream's
+        "cidrset_usage_cidrs": ("Fraction of CIDRs in use.", lambda cidrs: len(cidrs) / cidrs.size),
+    }
+)
 
 
 def _register_cidr_set_metrics(metrics: Metrics, sets: Sequence[CidrSet]) -> None:

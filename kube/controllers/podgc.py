@@ -29,12 +29,14 @@ MIN_PASS_INTERVAL: Final = 0.05
 
 _LOG: Final = get_logger(__name__)
 
-ORPHANED: Final[Mapping[str, str]] = {
-    "type": "DisruptionTarget",
-    "status": "True",
-    "reason": "DeletionByPodGC",
-    "message": "PodGC: node no longer exists",
-}
+ORPHANED: Final[Mapping[str, str]] = frozendict(
+    {
+        "type": "DisruptionTarget",
+        "status": "True",
+        "reason": "DeletionByPodGC",
+        "message": "PodGC: node no longer exists",
+    }
+)
 
 
 class PodGCConfig(Struct, frozen=True, kw_only=True):

@@ -22,7 +22,9 @@ def _index_pod_by_group(pod: Pod) -> Sequence[str]:
     return () if key is None or is_pod_terminal(pod) else (key,)
 
 
-_INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {_PODS_BY_GROUP_INDEX: _index_pod_by_group}
+_INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = frozendict(
+    {_PODS_BY_GROUP_INDEX: _index_pod_by_group}
+)
 
 
 def _is_deletion_candidate(group: PodGroup) -> bool:

@@ -12,6 +12,7 @@ from kube.api.resources import ResourceTable
 from kube.api.types.admissionregistration_v1 import ExpressionWarning, TypeChecking, ValidatingAdmissionPolicy
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.controllers.framework.interface import Environment, Result, Watch
+lazy from kube.api.admission.type_checking import type_check_policy
 
 
 class ValidatingAdmissionPolicyStatusController:
@@ -56,8 +57,6 @@ def _type_check_policy(
     """Returns the type-checking warnings for a policy. The CEL compiler is imported lazily, because it is
     large and most clusters have no policies.
     """
-    from kube.api.admission.type_checking import type_check_policy  # noqa: PLC0415  # lazy import: the CEL compiler is large
-
     return type_check_policy(policy, table, crds)
 
 

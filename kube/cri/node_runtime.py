@@ -20,13 +20,13 @@ from kube.base.clock import Clock
 from kube.cri.interface import ImageService, RuntimeService
 from kube.cri.linux import LinuxContainerConfig, LinuxContainerResources
 from kube.cri.streaming import StreamingService
+lazy from kube.cri.programs.rules import ImageRule
+lazy from kube.cri.programs.runner import HostProgramRunner
+lazy from kube.cri.registries import RegistrySettings
 
 if TYPE_CHECKING:
     from kube.cri.machine import NodeLinuxNamespaces
     from kube.cri.network.node_network import NodeNetwork
-    from kube.cri.programs.rules import ImageRule
-    from kube.cri.programs.runner import HostProgramRunner
-    from kube.cri.registries import RegistrySettings
 
 TEST_CONTAINER_LIMITS: Final = LinuxContainerConfig(
     LinuxContainerResources(
@@ -46,17 +46,17 @@ class NodeRuntimeOptions(msgspec.Struct, frozen=True, kw_only=True):
     clock: Clock
     images: Path
     """The image store directory, shared by all nodes of a cluster."""
-    registries: "RegistrySettings | None" = None
+    registries: "RegistrySettings | None" = None  # noqa: UP037  # keeps the import lazy
     """Registry mirrors and plain HTTP registries."""
     volumes: Path | None = None
     """The directory for PersistentVolume data, shared by all nodes of a cluster."""
     number: int = 0
     """The node's number, which determines its IP and so must be unique within the cluster."""
-    network: "NodeNetwork"
+    network: NodeNetwork
     """The network that connects this process's nodes. It must already be started."""
-    programs: "HostProgramRunner | None" = None
+    programs: "HostProgramRunner | None" = None  # noqa: UP037  # keeps the import lazy
     """The host programs that pods may run, if the user has configured any."""
-    host_images: "tuple[ImageRule, ...]" = ()
+    host_images: "tuple[ImageRule, ...]" = ()  # noqa: UP037  # keeps the import lazy
     """Rules that select images for which containers use the host's files instead of a pulled image. Only the
     ``oci`` and ``process`` runtimes support this.
     """
@@ -72,7 +72,7 @@ class NodeRuntime(Protocol):
     runtime: RuntimeService
     images: ImageService
     streams: StreamingService
-    machine: "NodeLinuxNamespaces"
+    machine: NodeLinuxNamespaces
     """The node's Linux namespaces, where volumes are mounted and Service rules are installed."""
     cgroup_root: str
     """The parent of the kubelet's pod cgroups, relative to each controller's root. Empty if this process

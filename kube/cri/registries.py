@@ -44,7 +44,7 @@ class RegistrySettings(msgspec.Struct, frozen=True):
     @classmethod
     def from_options(
         cls, plain_http: Iterable[str], mirrors: Mapping[str, str | Sequence[str]]
-    ) -> "RegistrySettings":
+    ) -> RegistrySettings:
         """Builds the settings from the corresponding arguments of ``Cluster``. Raises ValueError."""
         listed = {name: (urls,) if isinstance(urls, str) else urls for name, urls in mirrors.items()}
         return cls(tuple(plain_http), tuple((name, url) for name, urls in listed.items() for url in urls))

@@ -21,11 +21,13 @@ from kube.cri.programs.rules import ImageRule
 
 SIMULATED: Final = "simulated"
 AUTO: Final = "auto"
-_MODULES: Final = {
-    "oci": "kube.cri.oci.node",
-    "containerd": "kube.cri.containerd.node",
-    "process": "kube.cri.process.node",
-}
+_MODULES: Final = frozendict(
+    {
+        "oci": "kube.cri.oci.node",
+        "containerd": "kube.cri.containerd.node",
+        "process": "kube.cri.process.node",
+    }
+)
 """Maps each non-simulated container runtime to its module, in order of preference. The modules' interface is
 described in ``kube.cri.node_runtime``.
 """

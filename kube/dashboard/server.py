@@ -42,12 +42,14 @@ from kube.why.evidence import WhyFinding
 from kube.why.summary import SchedulingDecisionSummary, summarize_scheduling_decision
 
 HOST: Final = "127.0.0.1"
-_CONTENT_TYPE_BY_SUFFIX: Final = {
-    ".css": "text/css; charset=utf-8",
-    ".html": "text/html; charset=utf-8",
-    ".js": "text/javascript; charset=utf-8",
-    ".svg": "image/svg+xml",
-}
+_CONTENT_TYPE_BY_SUFFIX: Final = frozendict(
+    {
+        ".css": "text/css; charset=utf-8",
+        ".html": "text/html; charset=utf-8",
+        ".js": "text/javascript; charset=utf-8",
+        ".svg": "image/svg+xml",
+    }
+)
 _CONTENT_SECURITY_POLICY: Final = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; "
     "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"

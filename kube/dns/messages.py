@@ -30,13 +30,15 @@ _RESPONSE_FLAG: Final = 0x80
 _ECHOED_FLAGS_MASK: Final = 0x79
 """The mask for the query header bits that a response must copy: the opcode and the "recursion desired" flag."""
 _get_rdata_class: Final[Callable[..., Any]] = dns.rdata.get_rdata_class
-_NAME_POSITIONS_BY_RECORD_TYPE: Final[Mapping[str, tuple[int, ...]]] = {
-    "CNAME": (0,),
-    "NS": (0,),
-    "PTR": (0,),
-    "SOA": (0, 1),
-    "SRV": (3,),
-}
+_NAME_POSITIONS_BY_RECORD_TYPE: Final[Mapping[str, tuple[int, ...]]] = frozendict(
+    {
+        "CNAME": (0,),
+        "NS": (0,),
+        "PTR": (0,),
+        "SOA": (0, 1),
+        "SRV": (3,),
+    }
+)
 """Maps each record type to the positions of the domain names in its data."""
 
 

@@ -8,14 +8,16 @@ from kube.existing.upstream import Tree
 
 _AUTOSCALERS: Final = "horizontalpodautoscalers.autoscaling"
 _BOUND: Final = "pv.kubernetes.io/bind-completed"
-_ADOPTS: Final = {
-    "daemonsets.apps": "pods",
-    "deployments.apps": "replicasets.apps",
-    "jobs.batch": "pods",
-    "replicasets.apps": "pods",
-    "replicationcontrollers": "pods",
-    "statefulsets.apps": "pods",
-}
+_ADOPTS: Final = frozendict(
+    {
+        "daemonsets.apps": "pods",
+        "deployments.apps": "replicasets.apps",
+        "jobs.batch": "pods",
+        "replicasets.apps": "pods",
+        "replicationcontrollers": "pods",
+        "statefulsets.apps": "pods",
+    }
+)
 _FIXED_SPECS: Final = {
     *_ADOPTS,
     "cronjobs.batch",

@@ -24,7 +24,7 @@ from kube.client.tls import create_tls_context
 Tree = dict[str, Any]
 _ONLY_METADATA: Final = f"application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,{JSON}"
 _TIMEOUT_SECONDS: Final = 30.0
-_CONTENT_TYPES: Final = {"PATCH": "application/merge-patch+json"}
+_CONTENT_TYPES: Final = frozendict({"PATCH": "application/merge-patch+json"})
 
 
 class Upstream(HTTPTransport):

@@ -20,7 +20,7 @@ class Host(Protocol):
     def is_stopping(self) -> bool:
         """Whether the kubelet is stopping and cannot start new tasks. Callbacks check this first."""
 
-    def start(self, work: Coroutine[Any, Any, None], name: str) -> "asyncio.Task[None]":
+    def start(self, work: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
         """Run a task that is cancelled when the kubelet stops. An exception in it fails the whole kubelet."""
 
     def call_later(self, seconds: float, call: Callable[[], object]) -> Timer:

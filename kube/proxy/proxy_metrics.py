@@ -15,7 +15,7 @@ _PREFIX: Final = "kubeproxy_sync_proxy_rules_"
 _TRIGGER_TIME: Final = "endpoints.kubernetes.io/last-change-trigger-time"
 _SYNC_DURATION_BUCKETS: Final = tuple(0.001 * 2**i for i in range(15))
 _PROGRAMMING_LATENCY_BUCKETS: Final = (0.25, 0.5, *range(1, 60), *range(60, 120, 5), *range(120, 301, 30))
-_METRIC_NAME_BY_KIND: Final[Mapping[type, str]] = {Service: "service", EndpointSlice: "endpoint"}
+_METRIC_NAME_BY_KIND: Final[Mapping[type, str]] = frozendict({Service: "service", EndpointSlice: "endpoint"})
 
 
 class ProxyMetrics:

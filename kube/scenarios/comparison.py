@@ -14,42 +14,50 @@ from kube.api.types.core_v1 import Node, Pod, PodSpec
 from kube.apimachinery.time import to_seconds
 from kube.kubelet.container import all_containers
 
-_HARMLESS_POD_FIELDS: Final = {
-    "each pod has its own": "nodeName hostname subdomain ephemeralContainers",
-    "it acts only inside the containers": """image imagePullPolicy imagePullSecrets command args workingDir env envFrom
+_HARMLESS_POD_FIELDS: Final = frozendict(
+    {
+        "each pod has its own": "nodeName hostname subdomain ephemeralContainers",
+        "it acts only inside the containers": """image imagePullPolicy imagePullSecrets command args workingDir env envFrom
         volumeMounts securityContext stdin stdinOnce tty terminationMessagePath terminationMessagePolicy resizePolicy
         dnsPolicy dnsConfig hostAliases enableServiceLinks serviceAccount serviceAccountName automountServiceAccountToken""",
-    "the time to become ready is taken from the dump": "startupProbe readinessProbe livenessProbe",
-    "the containers are compared one by one": "containers initContainers",
-}
+        "the time to become ready is taken from the dump": "startupProbe readinessProbe livenessProbe",
+        "the containers are compared one by one": "containers initContainers",
+    }
+)
 _IGNORED_POD_FIELDS: Final = frozenset(" ".join(_HARMLESS_POD_FIELDS.values()).split())
 _VOLUMES_ON_EVERY_NODE: Final = frozenset(("configMap", "downwardAPI", "emptyDir", "projected", "secret"))
-_NORMALIZERS: Final[Mapping[str, Callable[[Any], object]]] = {
-    "ports": lambda ports: {(each.host_port, each.protocol) for each in ports if each.host_port},
-    "preemptionPolicy": lambda policy: policy == "Never",
-    "resources": lambda resources: to_amounts(resources.requests),
-    # Kubernetes adds the tolerations of its own taints, and a replacement inherits those of its siblings.
-    "tolerations": lambda tolerations: {
-        each for each in tolerations if not each.key.startswith("node.kubernetes.io/")
-    },
-    # Each pod of a StatefulSet has its own PVCs, so only the types of the volumes are comparable.
-    "volumes": lambda volumes: sorted(
-        source
-        for each in volumes
-        for source in _get_set_fields(each).keys() - {"name"} - _VOLUMES_ON_EVERY_NODE
-    ),
-}
+_NORMALIZERS: Final[Mapping[str, Callable[[Any], object]]] = frozendict(
+    {
+        "ports": lambda ports: {(each.host_port, each.protocol) for each in ports if each.host_port},
+        "preemptionPolicy": lambda policy: policy == "Never",
+        "resources": lambda resources: to_amounts(resources.requests),
+        # Kubernetes adds the tolerations of its own taints, and a replacement inherits those of its siblings.
+        "tolerations": lambda tolerations: {
+            each for each in tolerations if not each.key.startswith("node.kubernetes.io/")
+        },
+        # Each pod of a StatefulSet has its own PVCs, so only the types of the volumes are comparable.
+        "volumes": lambda volumes: sorted(
+            source
+            for each in volumes
+            for source in _get_set_fields(each).keys() - {"name"} - _VOLUMES_ON_EVERY_NODE
+        ),
+    }
+)
 """Each function returns the part of a field that matters."""
-_FIELD_BY_DERIVED_FIELD: Final = {
-    "priority": "priorityClassName",
-    "preemptionPolicy": "priorityClassName",
-    "overhead": "runtimeClassName",
-}
-_HARMLESS_NODE_CONDITIONS: Final = {
-    "the copy's kubelet reports it, and the two are compared": "Ready MemoryPressure DiskPressure PIDPressure",
-    "its taint keeps pods away in the copy too": "NetworkUnavailable",
-    "healthy nodes of k3s or GKE have it": "EtcdIsVoter SysctlChanged KubeletConfigChanged",
-}
+_FIELD_BY_DERIVED_FIELD: Final = frozendict(
+    {
+        "priority": "priorityClassName",
+        "preemptionPolicy": "priorityClassName",
+        "overhead": "runtimeClassName",
+    }
+)
+_HARMLESS_NODE_CONDITIONS: Final = frozendict(
+    {
+        "the copy's kubelet reports it, and the two are compared": "Ready MemoryPressure DiskPressure PIDPressure",
+        "its taint keeps pods away in the copy too": "NetworkUnavailable",
+        "healthy nodes of k3s or GKE have it": "EtcdIsVoter SysctlChanged KubeletConfigChanged",
+    }
+)
 _IGNORED_NODE_CONDITIONS: Final = frozenset(" ".join(_HARMLESS_NODE_CONDITIONS.values()).split())
 _HARMLESS_RESTARTS: Final = 2
 """A container often restarts once or twice while its dependencies start."""

@@ -32,7 +32,7 @@ class WaitTimes(_CamelCaseStruct, frozen=True, kw_only=True):
     """The longest wait, in seconds."""
 
     @classmethod
-    def from_histogram(cls, spread: DurationHistogram) -> "WaitTimes":
+    def from_histogram(cls, spread: DurationHistogram) -> WaitTimes:
         return cls(
             median=round(spread.quantile(0.5), 3),
             p95=round(spread.quantile(0.95), 3),
@@ -180,7 +180,7 @@ class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
     """The seconds for which the workload was deleted or scaled to zero, after it had run."""
 
     @classmethod
-    def from_stats(cls, replicas: WorkloadAvailabilityStats, now: float) -> "Availability":
+    def from_stats(cls, replicas: WorkloadAvailabilityStats, now: float) -> Availability:
         replicas.finish(now)
         return cls(
             name=replicas.name,
@@ -277,7 +277,7 @@ class Load(_CamelCaseStruct, frozen=True, kw_only=True):
     """The fraction of the whole run's load that exceeded the capacity."""
 
     @classmethod
-    def from_tracker(cls, name: str, tracker: LoadTracker, now: float) -> "Load":
+    def from_tracker(cls, name: str, tracker: LoadTracker, now: float) -> Load:
         tracker.advance(now)
         total = tracker.load.time_integral_until(now)
         unserved = tracker.unserved.time_integral_until(now) if tracker.capacity.highest else total

@@ -126,11 +126,11 @@ def simulate(
     )
 
 
-def run_in_virtual_time(run: "ScenarioRun") -> ScenarioResult:
+def run_in_virtual_time(run: ScenarioRun) -> ScenarioResult:
     return run.judge(run_trial_in_virtual_time(run))
 
 
-def run_trial_in_virtual_time(run: "ScenarioRun") -> Trial:
+def run_trial_in_virtual_time(run: ScenarioRun) -> Trial:
     return run_on_loop(run.run_trial(), _create_loop())
 
 

@@ -200,7 +200,7 @@ class SchedulingCycle:
         info: PodInfo,
         state: CycleState,
         node_name: str,
-        extend: "Callable[[Explanation], Explanation] | None" = None,
+        extend: Callable[[Explanation], Explanation] | None = None,
     ) -> PlacementResult | RejectionResult:
         """Assumes the pod on the node and runs the Reserve and Permit plugins.
 

@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from msgspec.structs import replace
 
@@ -49,9 +49,8 @@ from kube.scheduler.schedule_one import (
     build_chosen_node_rejection,
     rejection_from_error,
 )
-
-if TYPE_CHECKING:
-    from kube.scheduler.extenders import SchedulerExtenderClients
+lazy from kube.scheduler.extended_cycle import ExtenderSchedulingCycle
+lazy from kube.scheduler.extenders import SchedulerExtenderClients
 
 
 class Scheduler:
@@ -67,7 +66,7 @@ class Scheduler:
         registry: Mapping[str, PluginFactory] = IN_TREE_PLUGINS,
         client: TypedClient | None = None,
         lister: ListerOf = lambda _: Lister(),
-        extenders: "SchedulerExtenderClients | None" = None,
+        extenders: SchedulerExtenderClients | None = None,
         backoff: tuple[float, float] = (INITIAL_BACKOFF, MAX_BACKOFF),
         **environment: Any,
     ) -> None:
@@ -164,8 +163,6 @@ class Scheduler:
         self, asked: ConsultExtendersInstruction, clock: Callable[[], float]
     ) -> Decision | None:
         """Schedules a pod with the extenders. Returns None if the pod left the queue in the meantime."""
-        from kube.scheduler.extended_cycle import ExtenderSchedulingCycle  # noqa: PLC0415  # lazy import: few schedulers have extenders
-
         assert self.extenders is not None
         queued, pod, uid = asked.queued, asked.pod, asked.pod.metadata.uid
         cycle = self.cycles[pod.spec.scheduler_name]
@@ -258,7 +255,7 @@ class Scheduler:
             self._pre_enqueue(pod)
         return pod
 
-    def explain(self, pod: Pod) -> "Explanation":
+    def explain(self, pod: Pod) -> Explanation:
         """Explains where the pod fits and why. Raises LookupError for a pod of another scheduler."""
         cycle = self.cycles[pod.spec.scheduler_name]
         self.nominations.assume_nominations_pod_must_respect(pod)

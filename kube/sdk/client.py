@@ -20,7 +20,7 @@ from contextlib import aclosing, asynccontextmanager, nullcontext
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from subprocess import CompletedProcess
-from typing import TYPE_CHECKING, Any, Final, Literal, Self, TypeAlias, cast, overload
+from typing import TYPE_CHECKING, Any, Final, Literal, Self, cast, overload
 
 import msgspec
 from msgspec import Struct
@@ -42,7 +42,6 @@ from kube.base.clock import Clock, SystemClock
 from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.tasks import finish_despite_cancellation
 from kube.base.durations import Span, WholeSeconds, parse_positive_duration
-from kube.base.on_demand import LazyModule
 from kube.base.spelling import TYPO, find_nearest_name
 from kube.base.unpatched import asyncio
 from kube.client import mistakes, models
@@ -60,7 +59,7 @@ from kube.client.http.transport import HTTPTransport
 from kube.client.interface import ApiRequest, ObjectList, RequestOptions, Transport, Verb
 from kube.client.isolation import wait_for_time_to_convert
 from kube.client.keys import HasMetadata
-from kube.client.kinds import Kind, T, get_user_class, is_user_class
+from kube.client.kinds import Kind, get_user_class, is_user_class
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.environment import CURRENT_POD
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
@@ -83,52 +82,39 @@ from kube.sdk.pods import streams, targets
 from kube.sdk.pods.http_streams import HTTPPodStreams
 from kube.sdk.pods.streams import PodStreams
 from kube.sdk.watch import ResumingWatch, SingleRequestWatch
-
-if TYPE_CHECKING:
-    from kube.client.classes import codec
-    from kube.client.classes.model import CustomResource
-    from kube.sdk import convert, manifests, owners, sources, waits
-    from kube.sdk.pods import job_pods
-    from kube.sdk.status import changes as status_changes
-    from kube.sdk.status import writer as status_writer
-    from kube.sdk.status.history import CallHistory
-    from kube.why import answer, evidence, report, served_config
-    from kube.why import text as answer_text
-else:
-    # Import lazily: many programs need neither these modules nor the YAML parser.
-    codec = LazyModule("kube.client.classes.codec")
-    convert = LazyModule("kube.sdk.convert")
-    job_pods = LazyModule("kube.sdk.pods.job_pods")
-    sources = LazyModule("kube.sdk.sources")
-    status_changes = LazyModule("kube.sdk.status.changes")
-    status_writer = LazyModule("kube.sdk.status.writer")
-    manifests = LazyModule("kube.sdk.manifests")
-    owners = LazyModule("kube.sdk.owners")
-    waits = LazyModule("kube.sdk.waits")
-    answer = LazyModule("kube.why.answer")
-    answer_text = LazyModule("kube.why.text")
-    evidence = LazyModule("kube.why.evidence")
-    report = LazyModule("kube.why.report")  # needed only to explain failures
-    served_config = LazyModule("kube.why.served_config")
+lazy from kube.api.types.policy_v1 import Eviction
+lazy from kube.apiserver.endpoints.health import version_document
+lazy from kube.client.classes import codec
+lazy from kube.client.classes.model import CustomResource
+lazy from kube.sdk import convert, manifests, owners, sources, waits
+lazy from kube.sdk.notebook import display_as_table
+lazy from kube.sdk.pods import job_pods
+lazy from kube.sdk.status import changes as status_changes
+lazy from kube.sdk.status import writer as status_writer
+lazy from kube.sdk.status.history import CallHistory
+lazy from kube.why import answer, evidence, report, served_config
+lazy from kube.why import text as answer_text
 
 Object = HasMetadata | Mapping[str, Any]
 """A typed object, or a dict with Kubernetes JSON field names."""
 Source = Object | type["CustomResource"] | str | bytes | os.PathLike[str] | Iterable["Source"]
 """The objects to apply: a typed object, a dict, a ``CustomResource`` class (for its CRD), YAML or JSON, a file or directory path, or a list of these."""
-Target: TypeAlias = Kind[T] | T | Mapping[str, Any]
+type Target[T: HasMetadata = Any] = Kind[T] | T | Mapping[str, Any]
 """An object, a string such as ``"deployment/web"``, or a kind (the name is then the next argument)."""
-Predicate = Callable[[T], object] | str
+type Predicate[T: HasMetadata = Any] = Callable[[T], object] | str
 """What ``Client.wait_for`` waits for: a function of the object, or the name of a condition or phase."""
 
 _CLOSE_GRACE_SECONDS: Final = 10.0
 """A program may stop its cluster first, and then cancel its controllers. That is not an error."""
-_METHOD_SUGGESTIONS: Final = {
-    "drain": "Cluster.drain(node)",
-    "emit": "record_event(obj, reason, message)",
-    "exists": "get(kind, name, missing_ok=True), which returns None for a missing object",
-    "patch_status": 'patch(obj, changes, subresource="status")',
-    "replace": "update(obj)",
-}
+_METHOD_SUGGESTIONS: Final = frozendict(
+    {
+        "drain": "Cluster.drain(node)",
+        "emit": "record_event(obj, reason, message)",
+        "exists": "get(kind, name, missing_ok=True), which returns None for a missing object",
+        "patch_status": 'patch(obj, changes, subresource="status")',
+        "replace": "update(obj)",
+    }
+)
 """Maps method names from other Kubernetes clients to the equivalent call in this client."""
 
 
@@ -215,7 +201,7 @@ class Client(TypedClient):
         transport = HTTPTransport(connection, credentials=follow_credentials(config, context, connection))
         return cls(transport, resources=resources, namespace=connection.namespace)
 
-    def as_user(self, user: str, *, groups: Sequence[str] = ()) -> "Client":
+    def as_user(self, user: str, *, groups: Sequence[str] = ()) -> Client:
         """Returns a client that impersonates a user, as ``kubectl --as`` and ``--as-group`` do. It closes with this one.
 
         A ServiceAccount is the user ``system:serviceaccount:NAMESPACE:NAME``.
@@ -231,7 +217,7 @@ class Client(TypedClient):
             )
         return self._impersonating[key]
 
-    def _impersonate_over_http(self, user: str, groups: tuple[str, ...]) -> "Client":
+    def _impersonate_over_http(self, user: str, groups: tuple[str, ...]) -> Client:
         if self._http is None:
             raise TypeError("this transport can't impersonate: use Cluster.client or Client.from_kubeconfig")
         connection = replace(
@@ -286,8 +272,6 @@ class Client(TypedClient):
 
     async def version(self) -> dict[str, str]:
         """Returns the server's /version response, which includes ``major``, ``minor`` and ``gitVersion``."""
-        from kube.apiserver.endpoints.health import version_document  # noqa: PLC0415  # lazy import: rarely needed
-
         try:
             page = await self._read_path("/version")
         except KeyError:  # an in-process client may have no /version endpoint to call
@@ -305,7 +289,7 @@ class Client(TypedClient):
     # Reading
 
     @overload
-    async def get(
+    async def get[T: HasMetadata = Any](
         self,
         kind: Target[T],
         name: str = "",
@@ -314,7 +298,7 @@ class Client(TypedClient):
         resource_version: str | None = None,
     ) -> T: ...
     @overload
-    async def get(
+    async def get[T: HasMetadata = Any](
         self,
         kind: Target[T],
         name: str = "",
@@ -323,7 +307,7 @@ class Client(TypedClient):
         resource_version: str | None = None,
         missing_ok: bool,
     ) -> T | None: ...
-    async def get(
+    async def get[T: HasMetadata = Any](
         self,
         kind: Target[T],
         name: str = "",
@@ -354,7 +338,7 @@ class Client(TypedClient):
 
     # Writing
 
-    async def create(
+    async def create[T: HasMetadata = Any](
         self,
         obj: T | Mapping[str, Any],
         *,
@@ -378,7 +362,7 @@ class Client(TypedClient):
     @overload
     async def apply(
         self,
-        source: "type[CustomResource]",
+        source: type[CustomResource],
         *,
         namespace: str | None = None,
         field_manager: str = "",
@@ -388,7 +372,7 @@ class Client(TypedClient):
         owner: HasMetadata | None = None,
     ) -> tuple[CustomResourceDefinition]: ...
     @overload
-    async def apply(
+    async def apply[T: HasMetadata = Any](
         self,
         source: T,
         *,
@@ -400,7 +384,7 @@ class Client(TypedClient):
         owner: HasMetadata | None = None,
     ) -> tuple[T]: ...
     @overload
-    async def apply(
+    async def apply[T: HasMetadata = Any](
         self,
         source: Iterable[T],
         *,
@@ -464,17 +448,17 @@ class Client(TypedClient):
         return await manifests.apply(items, self._decode_manifest_item, patch, namespace, dry_run=dry_run)
 
     async def _add_owner_reference(
-        self, item: "sources.ManifestItem", owner: HasMetadata, namespace: str | None
-    ) -> "sources.ManifestItem":
+        self, item: sources.ManifestItem, owner: HasMetadata, namespace: str | None
+    ) -> sources.ManifestItem:
         resource = await self._kinds.resolve_gvk(*item.type)
         return item._replace(tree=owners.with_controller_reference(item.tree, resource, owner, namespace))
 
     @overload
-    async def create_from_manifest(
+    async def create_from_manifest[T: HasMetadata = Any](
         self, text: T, *, namespace: str | None = None, dry_run: bool = False, source: str = "the manifest"
     ) -> tuple[T]: ...
     @overload
-    async def create_from_manifest(
+    async def create_from_manifest[T: HasMetadata = Any](
         self,
         text: Iterable[T],
         *,
@@ -503,7 +487,7 @@ class Client(TypedClient):
         always treated as manifest content, never as a path. ``source`` names the manifest in error messages.
         """
 
-        async def write(item: "sources.ManifestItem", obj: Any, dry_run: bool) -> Any:
+        async def write(item: sources.ManifestItem, obj: Any, dry_run: bool) -> Any:
             return await self.create(
                 item.tree, namespace=obj.metadata.namespace or namespace, dry_run=dry_run
             )
@@ -533,7 +517,7 @@ class Client(TypedClient):
         force: bool = False,
     ) -> Scale: ...
     @overload
-    async def patch(
+    async def patch[T: HasMetadata = Any](
         self,
         kind: Target[T],
         name: str | PatchBody,
@@ -547,7 +531,7 @@ class Client(TypedClient):
         field_validation: str = "",
         force: bool = False,
     ) -> T: ...
-    async def patch(
+    async def patch[T: HasMetadata = Any](
         self,
         kind: Target[T],
         name: str | PatchBody,
@@ -616,7 +600,7 @@ class Client(TypedClient):
             mistakes.warn_of_ignored_status(resource)
         return patched
 
-    async def delete(
+    async def delete[T: HasMetadata = Any](
         self,
         kind: Target[T],
         name: str = "",
@@ -663,8 +647,6 @@ class Client(TypedClient):
         """Evicts a pod, given as an object or by name. Raises ApiError (429) if a PodDisruptionBudget forbids
         the eviction.
         """
-        from kube.api.types.policy_v1 import Eviction  # noqa: PLC0415  # lazy import: rarely needed
-
         resource, name, namespace = await self._resolve_target(treat_bare_name_as_pod(name), "", namespace)
         if resource.type is not Pod:
             raise TypeError(f"only pods can be evicted, not {resource.plural}")
@@ -674,7 +656,7 @@ class Client(TypedClient):
             Pod, name, "eviction", eviction, namespace=namespace, dry_run=dry_run
         )
 
-    async def set_condition(
+    async def set_condition[T: HasMetadata = Any](
         self,
         obj: T,
         type: str,  # noqa: A002  # named after the condition's field
@@ -700,7 +682,7 @@ class Client(TypedClient):
         written: T = await writer.set_condition(condition, fields or {}, self.clock.now())
         return written
 
-    async def update_status(
+    async def update_status[T: HasMetadata = Any](
         self,
         obj: T | Mapping[str, Any],
         *,
@@ -720,7 +702,7 @@ class Client(TypedClient):
         written: T = await writer.update_status(update)
         return written
 
-    async def _create_status_writer(self, obj: Any) -> "status_writer.StatusWriter":
+    async def _create_status_writer(self, obj: Any) -> status_writer.StatusWriter:
         resource, _, _ = await self._resolve_target(obj, "", None)
         return status_writer.StatusWriter(self._uncached or self, self._history, resource, obj)
 
@@ -761,7 +743,7 @@ class Client(TypedClient):
 
     # Watching and waiting
 
-    def watch(
+    def watch[T: HasMetadata = Any](
         self,
         kind: Kind[T],
         *,
@@ -811,7 +793,7 @@ class Client(TypedClient):
         )
 
     @overload
-    async def wait_for(
+    async def wait_for[T: HasMetadata = Any](
         self,
         kind: Target[T],
         name: Predicate[T] = "",
@@ -822,7 +804,7 @@ class Client(TypedClient):
         timeout: Span | None = 30.0,  # noqa: ASYNC109  # mirrors kubectl wait --timeout
     ) -> T: ...
     @overload
-    async def wait_for(
+    async def wait_for[T: HasMetadata = Any](
         self,
         kind: Kind[T],
         name: Predicate[T] = "",
@@ -832,7 +814,7 @@ class Client(TypedClient):
         condition: str | None = None,
         timeout: Span | None = 30.0,  # noqa: ASYNC109  # mirrors kubectl wait --timeout
     ) -> tuple[T, ...]: ...
-    async def wait_for(
+    async def wait_for[T: HasMetadata = Any](
         self,
         kind: Target[T],
         name: Predicate[T] = "",
@@ -891,7 +873,7 @@ class Client(TypedClient):
         return tuple(map(goal.convert, wait.objects)) if is_many else cast("T", goal.convert(wait.last))
 
     async def _wait_for_goal(
-        self, wait: ObjectWaiter, goal: "waits.WaitCondition", seconds: float | None
+        self, wait: ObjectWaiter, goal: waits.WaitCondition, seconds: float | None
     ) -> None:
         __tracebackhide__ = True
         if await goal.wait(self, wait, seconds):
@@ -1143,7 +1125,7 @@ class Client(TypedClient):
         """
         return self._copy(transport=transport, _field_manager=name, _recorder=recorder)
 
-    def _copy_for_call(self, history: "CallHistory", cache: Transport) -> Self:
+    def _copy_for_call(self, history: CallHistory, cache: Transport) -> Self:
         """Returns the client for one call of a controller's function."""
         return self._copy(transport=history, _history=history, _cache=cache, _uncached=None)
 
@@ -1224,7 +1206,7 @@ class Client(TypedClient):
         await self._kinds.resolve_gvk(obj.api_version, obj.kind)
 
     async def _decode_manifest_item(
-        self, item: "sources.ManifestItem", *, lenient: bool = False
+        self, item: sources.ManifestItem, *, lenient: bool = False
     ) -> tuple[Any, ApiError | None]:
         """Returns the typed object, and an error if the item has unknown fields. Over HTTP, unknown fields
         are left for the server to check, because a newer server may know them.
@@ -1357,8 +1339,6 @@ class Client(TypedClient):
         items, has_more_pages, now = listed.items, bool(listed.continue_), self.clock.now()
 
         def display(**_: object) -> dict[str, str]:
-            from kube.sdk.notebook import display_as_table  # noqa: PLC0415  # lazy import: only IPython calls this
-
             has_namespaces = resource.namespaced and not namespace
             return display_as_table(
                 items, resource, now, has_namespaces=has_namespaces, has_more_pages=has_more_pages

@@ -24,7 +24,7 @@ from kube.base.logging import USER, get_logger
 from kube.base.unpatched import asyncio
 from kube.client.errors import KubeconfigError
 from kube.client.keys import HasMetadata, meta_namespace_key
-from kube.client.kinds import Kind, T, get_api_version_and_kind, get_user_class
+from kube.client.kinds import Kind, get_api_version_and_kind, get_user_class
 from kube.client.typed import Selector, build_request_options
 from kube.sdk.client import Client
 from kube.sdk.controller_group import ControllerGroup
@@ -34,6 +34,7 @@ from kube.sdk.webhooks.configuration import WebhookRoute, assign_paths
 from kube.sdk.webhooks.embedded import serve_in_process
 from kube.sdk.webhooks.reviews import Reviewer
 from kube.sdk.webhooks.webhook import Conversion, Webhook, list_functions
+lazy from kube.sdk.webhooks.tls_server import serve_over_tls
 
 _DISCOVERY_SECONDS: Final = 2.0
 _WEBHOOK_ADDRESS: Final = ("", 9443)
@@ -326,8 +327,6 @@ class Operator:
             for version in self._versions:
                 await client.discover(version)
             return serve_in_process(self._get_name(found), routes, client, embedded)
-        from kube.sdk.webhooks.tls_server import serve_over_tls  # noqa: PLC0415  # lazy import: aiohttp is slow to import
-
         return serve_over_tls(Reviewer(routes, client), address or _WEBHOOK_ADDRESS, _find_cert_dir(cert_dir))
 
     async def _find_gvr(self, client: Client, kind: Kind[Any]) -> tuple[str, str, str]:

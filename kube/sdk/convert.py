@@ -16,8 +16,11 @@ from kube.client import models
 from kube.client.classes import codec
 from kube.client.classes.model import CustomResource, Model
 from kube.client.interface import ObjectList
-from kube.client.kinds import T, is_user_class, resource_for_kind
+from kube.client.keys import HasMetadata
+from kube.client.kinds import is_user_class, resource_for_kind
 from kube.client.mistakes import explain_invalid_object
+lazy from kube.apimachinery.yaml import writer
+lazy from kube.sdk.crd.definition import decode_like_server
 
 _PRESERVE_UNKNOWN_SCHEMA: Final = JSONSchemaProps(x_kubernetes_preserve_unknown_fields=True)
 
@@ -43,8 +46,6 @@ def to_dict(obj: Struct) -> dict[str, Any]:
 
 def to_yaml(obj: Struct | Iterable[Struct]) -> str:
     """Returns one YAML document per object. As in ``kubectl get -o yaml``, managed fields are omitted."""
-    from kube.apimachinery.yaml import writer  # noqa: PLC0415  # lazy import: PyYAML takes 20 ms to import
-
     # A dict or a pydantic model is one object, though iterable.
     if not isinstance(obj, Struct) and (hasattr(obj, "keys") or hasattr(obj, "model_dump")):
         return to_yaml([cast("Any", obj)])
@@ -54,7 +55,7 @@ def to_yaml(obj: Struct | Iterable[Struct]) -> str:
     return "---\n".join(map(writer.write, trees))
 
 
-def from_dict(data: Mapping[str, Any], kind: type[T] | None = None) -> T:
+def from_dict[T: HasMetadata = Any](data: Mapping[str, Any], kind: type[T] | None = None) -> T:
     """Converts a dict with Kubernetes field names to a typed object. If ``kind`` is given, the dict may omit
     ``apiVersion`` and ``kind``.
 
@@ -69,8 +70,6 @@ def from_dict(data: Mapping[str, Any], kind: type[T] | None = None) -> T:
     if not isinstance(cast("object", kind), type | None):
         raise TypeError(f"kind is a type such as Pod, not {kind!r}: leave it out if the dict names its kind")
     if kind is not None and issubclass(kind, CustomResource):
-        from kube.sdk.crd.definition import decode_like_server  # noqa: PLC0415  # lazy import: slow to import
-
         return decode_like_server(data, kind)
     if kind is not None and not hasattr(kind, "__struct_fields__"):
         raise TypeError(

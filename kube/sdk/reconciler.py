@@ -24,8 +24,7 @@ from kube.client.classes import codec
 from kube.client.classes.transport import report_mismatch
 from kube.client.classes.unchecked import UncheckedDecoder
 from kube.client.errors import ClassMismatchError
-from kube.client.keys import meta_namespace_key
-from kube.client.kinds import T
+from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.controllers.framework.interface import Environment, Keys, Result, Watch
 from kube.health.ledger import GRACE_SECONDS, HUNG_SECONDS, RECOVERY_SECONDS, HealthEntry
 from kube.health.locations import describe_wait
@@ -38,9 +37,9 @@ from kube.sdk.status.history import CallHistory
 from kube.sdk.status.writer import StatusWriter
 from kube.sdk.triggers import Related, Triggers
 
-Reconcile = Callable[[T, Client], Awaitable[Span | None]]
+type Reconcile[T: HasMetadata = Any] = Callable[[T, Client], Awaitable[Span | None]]
 """A reconcile function. It takes an object and a client, and may return a delay after which the object is requeued."""
-WatchPredicate = Callable[[T, Any], object]
+type WatchPredicate[T: HasMetadata = Any] = Callable[[T, Any], object]
 """Takes an object that the controller manages and a watched object that has changed. Returns whether the
 managed object should be reconciled.
 """
@@ -69,7 +68,7 @@ class ControllerPlan:
     timeout: float | None
     namespaces: Sequence[str]
     label_selector: str
-    active: dict["FunctionReconciler", None]
+    active: dict[FunctionReconciler, None]
     """The controller's running reconcilers, for ``Controller.enqueue``."""
 
 

@@ -3,13 +3,11 @@ leader election would retry forever and log almost nothing.
 """
 
 from collections.abc import Awaitable
-from typing import Any, TypeVar
+from typing import Any
 
 from kube.apimachinery.errors import ApiError
 from kube.base.logging import Logger
 from kube.client.interface import ApiRequest, Transport, WatchHandle, WatchSink
-
-T = TypeVar("T")
 
 
 class ErrorLoggingTransport:
@@ -31,7 +29,7 @@ class ErrorLoggingTransport:
     async def aclose(self) -> None:
         await self._inner.aclose()
 
-    async def _await_and_log_failure(self, request: ApiRequest, response: Awaitable[T]) -> T:
+    async def _await_and_log_failure[T](self, request: ApiRequest, response: Awaitable[T]) -> T:
         what = request.verb, request.resource.group_resource
         try:
             result = await response

@@ -29,7 +29,7 @@ class ServedApi(NamedTuple):
     version: dict[str, str]
     """The response for ``/version``."""
 
-    def with_crds(self, crds: Iterable[Tree]) -> "ServedApi":
+    def with_crds(self, crds: Iterable[Tree]) -> ServedApi:
         table = self.table.copy()
         for crd in crds:
             with suppress(LookupError, TypeError, ValueError, AttributeError):  # the apply reports a mistake

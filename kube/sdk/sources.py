@@ -30,6 +30,7 @@ from kube.client.kinds import is_user_class, resource_for_kind
 from kube.client.mistakes import explain_invalid_object, warn_of_empty_manifest, warn_of_str_in_secret_data
 from kube.sdk import convert
 from kube.sdk.rendering import Chart
+lazy from kube.sdk.crd import definition
 
 KINDS_APPLIED_FIRST: Final = (("v1", "Namespace"), ("apiextensions.k8s.io/v1", "CustomResourceDefinition"))
 """The kinds that are applied first, because other objects depend on them."""
@@ -56,7 +57,7 @@ class ManifestItem(NamedTuple):
 
     tree: Mapping[str, Any]
     place: SourceLocation | None = None
-    cls: "builtins.type[Any] | None" = None
+    cls: builtins.type[Any] | None = None
     """The user's class that the object was given as, and is returned as."""
     chart: Chart | None = None
     """The chart that has rendered the object."""
@@ -159,8 +160,6 @@ def _read_iterable(source: Any, name: str, warn: Callable[[str], None] | None) -
 
 def _build_crds(classes: list[type], only: type | None = None) -> Iterator[ManifestItem]:
     """Yields the CRDs of the classes. Versions of one kind share a CRD, or each would replace the other's."""
-    from kube.sdk.crd import definition  # noqa: PLC0415  # lazy import: slow to import
-
     for versions in definition.group_versions(classes):
         if only is None or only in versions:
             yield ManifestItem(definition.to_manifest(definition.build_crd(*versions)), is_crd_of_class=True)

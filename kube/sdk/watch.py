@@ -10,12 +10,13 @@ from kube.apimachinery.watch import WatchEvent
 from kube.base.unpatched import asyncio
 from kube.client.errors import ClientClosedError
 from kube.client.interface import ApiRequest, RequestOptions, Transport
+from kube.client.keys import HasMetadata
 from kube.client.resumable import PendingCalls, ResumableCall
-from kube.client.watch import ClientWatch, T
+from kube.client.watch import ClientWatch
 from kube.client.watch_state import State, WatchStateMachine
 
 
-class SingleRequestWatch(ClientWatch[T]):
+class SingleRequestWatch[T: HasMetadata](ClientWatch[T]):
     def __init__(
         self,
         transport: Transport,
@@ -40,7 +41,7 @@ class SingleRequestWatch(ClientWatch[T]):
         await self._attempt.aclose()
 
 
-class ResumingWatch(ClientWatch[T]):
+class ResumingWatch[T: HasMetadata](ClientWatch[T]):
     """Sends the requests of a ``WatchStateMachine``. A caller's timeout may cancel a read at any await."""
 
     def __init__(

@@ -37,7 +37,7 @@ _RTM_NEWROUTE, _NLM_F_REQUEST_ACK_CREATE, _RT_TABLE_MAIN, _RTPROT_BOOT, _RT_SCOP
 )
 _RTN_LOCAL, _RTN_THROW, _RTA_DST, _RTA_OIF = 2, 9, 1, 4
 _SO_ATTACH_FILTER: Final = 26
-_TCP_HEADER_OFFSETS: Final = {socket.AF_INET: 20, socket.AF_INET6: 0}
+_TCP_HEADER_OFFSETS: Final = frozendict({socket.AF_INET: 20, socket.AF_INET6: 0})
 """A raw socket delivers the IP header only for IPv4."""
 
 

@@ -60,7 +60,7 @@ class OperatorPod:
         await asyncio.Event().wait()
 
     async def create_program(
-        self, command: Command, folder: Path, seconds: float, network: "NodeNetworkAccess | None"
+        self, command: Command, folder: Path, seconds: float, network: NodeNetworkAccess | None
     ) -> SubprocessProgram:
         """Waits until the pod is ready and returns the operator's program. Raises ShakeSetupError on failure."""
         deployed, client = self._deployed, self._cluster().client
@@ -99,7 +99,7 @@ class _OperatorPodProcess(SubprocessProgram):
         container: Container,
         seconds: float,
         *,
-        network: "NodeNetworkAccess | None",
+        network: NodeNetworkAccess | None,
     ) -> None:
         assert pod.launch is not None
         self._launch = pod.launch

@@ -31,7 +31,7 @@ class NodeNetworkAccess:
         self._proxies: list[TCPProxy] = []
 
     @classmethod
-    async def open(cls, cluster: Cluster) -> "NodeNetworkAccess | None":
+    async def open(cls, cluster: Cluster) -> NodeNetworkAccess | None:
         """Returns None if there is no real node."""
         node = next((each for each in cluster.nodes.values() if isinstance(each, ContainerNode)), None)
         if node is None:

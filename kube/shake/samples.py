@@ -40,7 +40,7 @@ _REJECTION_STATUS_CODES: Final = (400, 403, 422)
 
 async def load_sample_resource_tests(
     cluster: Cluster, settings: ShakeSettings, notes: list[str]
-) -> "SampleTestGenerator":
+) -> SampleTestGenerator:
     """Loads the samples and applies their prerequisites: namespaces and any objects that are not custom
     resources. Raises ShakeSetupError on failure.
     """
@@ -149,7 +149,7 @@ class SampleTestGenerator:
                 raise ShakeSetupError(f"the sample {sample.ref} was rejected: {error}") from None
 
     async def run_change_test(
-        self, edit: "RevertibleSampleEdit", client: Client, *, takes_back: bool = True
+        self, edit: RevertibleSampleEdit, client: Client, *, takes_back: bool = True
     ) -> None:
         await self.create_samples(client)
         await _wait_for_test_checkpoint(client)
@@ -175,7 +175,7 @@ class SampleTestGenerator:
             is_taken_back=edit.is_taken_back,
         )
 
-    async def _create_samples_with_edit_applied(self, edit: "RevertibleSampleEdit", client: Client) -> None:
+    async def _create_samples_with_edit_applied(self, edit: RevertibleSampleEdit, client: Client) -> None:
         for sample in self._samples:
             if sample is not edit.change.sample:
                 await client.create(sample.manifest)

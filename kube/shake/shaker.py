@@ -62,6 +62,7 @@ from kube.shake.executor import Execution, TrialExecutor
 from kube.shake.samples import RevertibleSampleEdit, SampleTestGenerator, load_sample_resource_tests
 from kube.shake.settings import ShakeSettings, ShakeSetupError
 from kube.shake.trial import list_cluster_ip_ranges, new_setup_cluster, run_cluster
+lazy from kube.cri.runtimes import choose_runtime
 
 if TYPE_CHECKING:
     if sys.platform == "linux":
@@ -458,8 +459,6 @@ class FaultTrialRunner:
     async def _prepare(self) -> AsyncIterator[None]:
         """Prepares the snapshot, and keeps the worker processes available inside the block."""
         if self._settings.cluster.get("runtime") == "auto":
-            from kube.cri.runtimes import choose_runtime  # noqa: PLC0415  # lazy import: rarely needed
-
             name, reason = await choose_runtime("auto", None)
             self._settings = replace(self._settings, cluster={**self._settings.cluster, "runtime": name})
             self.result.notes.append(f"The runtime is {name}: {reason}")

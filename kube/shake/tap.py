@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from functools import partial
 from math import inf
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from msgspec.structs import replace
 
@@ -44,8 +44,6 @@ from kube.shake.core.records import ObjectRef, RecordedRead, RecordedWrite, Writ
 from kube.shake.liveness import LivenessProbe
 from kube.shake.programs import RestartableProgram
 from kube.why.secrets import collect_strings_to_redact
-
-T = TypeVar("T")
 
 OPERATOR: Final = UserInfo(username="shake:operator", groups=(MASTERS, ALL_AUTHENTICATED))
 TEST: Final = UserInfo(username="shake:test", groups=(MASTERS, ALL_AUTHENTICATED))
@@ -142,7 +140,7 @@ class RequestInterceptor:
         if isinstance(obj, Secret):
             self.secrets.update(collect_strings_to_redact([obj]))
 
-    async def disturb(
+    async def disturb[T](
         self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: InterceptedWatch | None
     ) -> T:
         request, by = call.request, self._writers.get(call.user, "cluster")
@@ -191,7 +189,7 @@ class RequestInterceptor:
 
     # -- reads
 
-    async def _intercept_read(self, call: InterceptedCall, send: Callable[[], Awaitable[T]]) -> T:
+    async def _intercept_read[T](self, call: InterceptedCall, send: Callable[[], Awaitable[T]]) -> T:
         """Sends the read request before injecting any fault, because whether a fault applies depends on the result."""
         try:
             response = await send()
@@ -233,7 +231,7 @@ class RequestInterceptor:
         if gate is not None:
             gate.set()
 
-    async def _intercept_write(
+    async def _intercept_write[T](
         self, call: InterceptedCall, by: Writer, send: Callable[[], Awaitable[T]]
     ) -> T:
         request = call.request
@@ -309,7 +307,7 @@ class RequestInterceptor:
         elif action == "stale":
             self._injection.old_revision = await self._cluster.store.current_revision()
 
-    async def _send_with_webhook_retries(self, send: Callable[[], Awaitable[T]]) -> T:
+    async def _send_with_webhook_retries[T](self, send: Callable[[], Awaitable[T]]) -> T:
         """Sends one of the test's writes, and retries it while the operator's webhooks are down. The injected
         fault killed the operator on purpose, so this outage must not fail the test.
         """

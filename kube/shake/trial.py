@@ -166,7 +166,7 @@ async def open_trial(
     fault: PlannedFault | None,
     *,
     is_patient: bool = False,
-) -> AsyncIterator["FaultInjectionTrial"]:
+) -> AsyncIterator[FaultInjectionTrial]:
     """Sets up a trial, and removes its cluster, processes and files on exit.
 
     - ``learned``: the fault-free runs so far.

@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from contextvars import Context, copy_context
 from functools import partial
 from heapq import heapify, heappop, heappush
-from typing import Any, NoReturn, TypeVar, TypeVarTuple, Unpack
+from typing import Any, NoReturn
 
 from kube.base.concurrency import offload
 from kube.base.concurrency.host_tasks import STOP_SECONDS, abort_tasks, wait_for_tasks
@@ -23,9 +23,6 @@ from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.simulation.network.event_loop import InMemoryNetworkLoop
 from kube.simulation.network.findings import REAL_TIME_ADVICE, UnsupportedIOError
 from kube.simulation.network.hosts import find_process
-
-T = TypeVar("T")
-_Ts = TypeVarTuple("_Ts")
 
 RESOLUTION = 1e-9
 """Clock resolution in seconds. Timers closer together than this fire in the same iteration."""
@@ -131,29 +128,29 @@ class VirtualTimeLoop(InMemoryNetworkLoop):
     def time(self) -> float:
         return self._now
 
-    def call_soon(
-        self, callback: Callable[[Unpack[_Ts]], object], *args: *_Ts, context: Context | None = None
+    def call_soon[*Ts](
+        self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> asyncio.Handle:
         handle = CallbackHandle(self._now, callback, args, self, context)
         self._due.append(handle)
         return handle
 
-    def call_at(
+    def call_at[*Ts](
         self,
         when: float,
-        callback: Callable[[Unpack[_Ts]], object],
-        *args: *_Ts,
+        callback: Callable[[*Ts], object],
+        *args: *Ts,
         context: Context | None = None,
     ) -> asyncio.TimerHandle:
         timer = CallbackHandle(when, callback, args, self, context)
         heappush(self._timers, (when, next(self._numbers), timer))
         return timer
 
-    def call_later(
+    def call_later[*Ts](
         self,
         delay: float,
-        callback: Callable[[Unpack[_Ts]], object],
-        *args: *_Ts,
+        callback: Callable[[*Ts], object],
+        *args: *Ts,
         context: Context | None = None,
     ) -> asyncio.TimerHandle:
         when = self._now + delay
@@ -278,23 +275,23 @@ class VirtualTimeLoop(InMemoryNetworkLoop):
     def _write_to_self(self) -> None:
         """Does nothing, because this loop has no selector to wake."""
 
-    def call_soon_threadsafe(
-        self, callback: Callable[[Unpack[_Ts]], object], *args: *_Ts, context: Context | None = None
+    def call_soon_threadsafe[*Ts](
+        self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> asyncio.Handle:
         """Behaves like ``call_soon``. Raises UnsupportedIOError if called from another thread."""
         if asyncio._get_running_loop() is not self:  # noqa: SLF001  # unlike get_running_loop, this returns None outside a loop
             raise self.findings.refuse("a call from a thread", _NO_THREADS)
         return self.call_soon(callback, *args, context=context)
 
-    def run_in_executor(
-        self, executor: Any, func: Callable[[Unpack[_Ts]], T], *args: *_Ts
+    def run_in_executor[T, *Ts](
+        self, executor: Any, func: Callable[[*Ts], T], *args: *Ts
     ) -> asyncio.Future[T]:
         # The cluster's own code catches this error and does the work directly, so it must not fail a test.
         if sys._getframe(1).f_globals is vars(offload):  # noqa: SLF001  # a documented function
             raise UnsupportedIOError
         return self._submit(executor, partial(func, *args))
 
-    def _submit(self, executor: Any, work: Callable[[], T]) -> asyncio.Future[T]:  # noqa: ARG002  # for subclasses
+    def _submit[T](self, executor: Any, work: Callable[[], T]) -> asyncio.Future[T]:  # noqa: ARG002  # for subclasses
         raise self.findings.refuse("run_in_executor", _NO_THREADS)
 
 

@@ -4,17 +4,11 @@ import sys
 import warnings
 from collections.abc import Coroutine, Sequence
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from kube.base.on_demand import LazyModule
 from kube.simulation.loop import VirtualTimeLoop, run_on_loop
-
-if TYPE_CHECKING:
-    from kube.simulation.patches import install
-    from kube.simulation.patches import loop as patched
-else:
-    install = LazyModule("kube.simulation.patches.install")
-    patched = LazyModule("kube.simulation.patches.loop")
+lazy from kube.simulation.patches import install
+lazy from kube.simulation.patches import loop as patched
 
 
 def run[T](

@@ -18,15 +18,19 @@ from kube.base.process.memory import get_memory_limit_bytes
 from kube.store.kv import KeyValue
 
 _SUFFIXES: Final = (".json", ".yaml", ".yml")
-_DECOMPRESSORS: Final[Mapping[bytes, Callable[[IO[bytes]], io.BufferedIOBase]]] = {
-    b"\x1f\x8b": lambda stream: gzip.GzipFile(fileobj=stream),
-    b"BZh": bz2.BZ2File,
-    b"\xfd7zXZ": lzma.LZMAFile,
-}
-_UNSUPPORTED_ARCHIVE_MAGIC: Final = {
-    b"PK\x03\x04": "zip",
-    b"\x28\xb5\x2f\xfd": "zstd",
-}
+_DECOMPRESSORS: Final[Mapping[bytes, Callable[[IO[bytes]], io.BufferedIOBase]]] = frozendict(
+    {
+        b"\x1f\x8b": lambda stream: gzip.GzipFile(fileobj=stream),
+        b"BZh": bz2.BZ2File,
+        b"\xfd7zXZ": lzma.LZMAFile,
+    }
+)
+_UNSUPPORTED_ARCHIVE_MAGIC: Final = frozendict(
+    {
+        b"PK\x03\x04": "zip",
+        b"\x28\xb5\x2f\xfd": "zstd",
+    }
+)
 _IGNORED_FILES: Final = re.compile(
     r"""
     (^|/)(logs\.txt|metadata/version)$

@@ -50,16 +50,18 @@ _MIN_NAMESPACES: Final = 3
 _KINDS_NOT_IN_CLUSTER_INFO: Final = (
     "StatefulSets, Jobs, PodDisruptionBudgets, PersistentVolumes, PVCs, autoscalers"
 )
-_BETA_TO_STABLE_VERSION: Final = {
-    ("autoscaling/v2beta2", "HorizontalPodAutoscaler"): "autoscaling/v2",
-    ("batch/v1beta1", "CronJob"): "batch/v1",
-    ("policy/v1beta1", "PodDisruptionBudget"): "policy/v1",
-    **{
-        (version, kind): "apps/v1"
-        for version in ("apps/v1beta1", "apps/v1beta2", "extensions/v1beta1")
-        for kind in ("DaemonSet", "Deployment", "ReplicaSet", "StatefulSet")
-    },
-}
+_BETA_TO_STABLE_VERSION: Final = frozendict(
+    {
+        ("autoscaling/v2beta2", "HorizontalPodAutoscaler"): "autoscaling/v2",
+        ("batch/v1beta1", "CronJob"): "batch/v1",
+        ("policy/v1beta1", "PodDisruptionBudget"): "policy/v1",
+        **{
+            (version, kind): "apps/v1"
+            for version in ("apps/v1beta1", "apps/v1beta2", "extensions/v1beta1")
+            for kind in ("DaemonSet", "Deployment", "ReplicaSet", "StatefulSet")
+        },
+    }
+)
 """Maps removed beta API versions to the stable versions that have the same fields."""
 _CRD_TYPE: Final = ("apiextensions.k8s.io/v1", "CustomResourceDefinition")
 

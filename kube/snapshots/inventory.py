@@ -3,12 +3,10 @@ does no I/O.
 """
 
 from collections.abc import Iterator
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from kube.api.resources import Resource, build_builtin_resource_table
 from kube.apimachinery.meta.v1 import ObjectMeta
-
-T = TypeVar("T")
 
 _MAX_NAMES_PER_NOTE: Final = 10
 _MAX_PATH_LENGTH: Final = 80
@@ -31,7 +29,7 @@ class DumpInventory:
     def remove(self, obj: Any) -> None:
         del self.stored[self._storage_key(obj)]
 
-    def get(self, kind: type[T], namespace: str, name: str) -> T | None:
+    def get[T](self, kind: type[T], namespace: str, name: str) -> T | None:
         """Returns the object of a built-in kind, or None if the dump lacks it."""
         build: Any = kind
         found = self.stored.get(self._storage_key(build(metadata=ObjectMeta(name=name, namespace=namespace))))
@@ -40,7 +38,7 @@ class DumpInventory:
     def all(self) -> list[Any]:
         return [obj for _, obj in self.stored.values()]
 
-    def list_by_kind(self, kind: type[T]) -> list[T]:
+    def list_by_kind[T](self, kind: type[T]) -> list[T]:
         return [obj for _, obj in self.stored.values() if type(obj) is kind]
 
     def add_user_note(self, sentence: str, name: str) -> None:

@@ -13,6 +13,7 @@ from kube.base.output_files import require_replaceable
 from kube.base.paths import expand_path
 from kube.base.private_files import write_owner_only_file
 from kube.snapshots.contents import MAGIC, SnapshotContents, decode_snapshot_file, encode
+lazy from kube.snapshots import archives, dump
 
 
 class SnapshotError(ConfigurationError):
@@ -54,8 +55,6 @@ class Snapshot:
                 head = b"" if file is None else file.read(len(MAGIC))
                 if file is not None and head == MAGIC:
                     return cls(decode_snapshot_file(head + file.read(), name))
-                from kube.snapshots import archives, dump  # noqa: PLC0415  # lazy import: imports YAML and many API types
-
                 reader = archives.DumpReader(name)
                 texts = reader.read_directory(path) if file is None else reader.read_file(file, name, head)
                 contents, notes = dump.convert_dump_files(texts, name, reader.skipped)

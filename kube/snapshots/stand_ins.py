@@ -46,21 +46,25 @@ from kube.kubelet.objects import references
 from kube.snapshots.inventory import DumpInventory, namespaced_name
 from kube.snapshots.marks import STAND_IN
 
-_BUILT_IN_OBJECTS: Final[Mapping[type, tuple[str, ...]]] = {
-    ConfigMap: (references.ROOT_CA,),
-    PriorityClass: ("system-cluster-critical", "system-node-critical"),
-    ServiceAccount: ("", "default"),
-}
+_BUILT_IN_OBJECTS: Final[Mapping[type, tuple[str, ...]]] = frozendict(
+    {
+        ConfigMap: (references.ROOT_CA,),
+        PriorityClass: ("system-cluster-critical", "system-node-critical"),
+        ServiceAccount: ("", "default"),
+    }
+)
 """The names of the objects that every cluster creates itself, by kind. They need no placeholder if a cluster
 dump lacks them.
 """
 _HASH_LABEL: Final = "pod-template-hash"
-_CAVEATS: Final[Mapping[type, str]] = {
-    Node: ", without their labels, taints and sizes",
-    PersistentVolume: ", which any node can reach (add pvc,pv,sc to the dump)",
-    ResourceClaim: ", which ask for no device",
-    ResourceClaimTemplate: ", which ask for no device",
-}
+_CAVEATS: Final[Mapping[type, str]] = frozendict(
+    {
+        Node: ", without their labels, taints and sizes",
+        PersistentVolume: ", which any node can reach (add pvc,pv,sc to the dump)",
+        ResourceClaim: ", which ask for no device",
+        ResourceClaimTemplate: ", which ask for no device",
+    }
+)
 
 
 def is_built_in(obj: Any) -> bool:

@@ -20,6 +20,7 @@ from kube.store.kv import KeyValue, Store, prefix_end
 from kube.store.lease import LeaseSnapshot
 from kube.store.mvcc.kvstore import KVSnapshot
 from kube.store.raft.messages import ConfState, HardState, RaftSnapshot
+lazy from kube.apiserver.storage import encryption_configuration
 
 _REGISTRY_KEY_PREFIX: Final = b"/registry/"
 _ENCRYPTED_VALUE_PREFIX: Final = b"k8s:enc:"
@@ -77,8 +78,6 @@ def _encrypt_values(
     """Encrypts plaintext values as the encryption configuration specifies. For values that are already
     encrypted, checks that the configured keys can decrypt them.
     """
-    from kube.apiserver.storage import encryption_configuration  # noqa: PLC0415  # lazy import: few clusters encrypt
-
     encryption = encryption_configuration.read(configuration)
     builtin = {
         resource.storage_prefix: (resource.storage_group, resource.plural)

@@ -90,7 +90,7 @@ class _TxnPlan(msgspec.Struct, frozen=True):
     """
 
     succeeded: bool
-    ops: list["Put | DeleteRange | Range | _TxnPlan"]
+    ops: list[Put | DeleteRange | Range | _TxnPlan]
 
 
 class StateMachine:
@@ -390,14 +390,14 @@ class StateMachine:
     @classmethod
     def restore(
         cls, snapshot: StateSnapshot, now: Callable[[], float], min_lease_ttl: int = 1
-    ) -> "StateMachine":
+    ) -> StateMachine:
         whole = len(snapshot.kv.bases) + len(snapshot.kv.changes) + 1
         return run_to_completion(cls.restore_incrementally(snapshot, now, min_lease_ttl, portion=whole))
 
     @classmethod
     def restore_incrementally(
         cls, snapshot: StateSnapshot, now: Callable[[], float], min_lease_ttl: int, *, portion: int
-    ) -> Generator[None, None, "StateMachine"]:
+    ) -> Generator[None, None, StateMachine]:
         """An incremental version of ``restore`` that yields after every ``portion`` key-value pairs."""
         machine = cls(now, min_lease_ttl)
         machine.kv = yield from KVStore.restore_incrementally(snapshot.kv, portion)

@@ -11,7 +11,7 @@ from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
@@ -51,9 +51,7 @@ from kube.store.requests import (
 )
 from kube.store.subscriptions import Subscriptions
 from kube.store.transport import RaftTransport
-
-if TYPE_CHECKING:
-    from kube.store.wal.directory import StoreDirectory
+lazy from kube.store.wal.directory import StoreDirectory
 
 SWEEP_INTERVAL_SECONDS = 0.5
 """Seconds between sweeps, the periodic checks for timed-out requests. No sweeps run while the store is idle."""
@@ -114,7 +112,7 @@ class StoreFrontend(MemberObserver, ABC):
         clock: Clock,
         rng: random.Random,
         transport: RaftTransport,
-        directory: "StoreDirectory | None",
+        directory: StoreDirectory | None,
         replicas: Iterable[MemberWithStorage],
         cluster_id: int,
         deferred: DeferredWrites | None = None,
@@ -384,7 +382,7 @@ class StoreFrontend(MemberObserver, ABC):
             if not proposal.future.done():
                 self._submit(proposal)
 
-    def _lacks_disk_space(self, directory: "StoreDirectory", size: int) -> bool:
+    def _lacks_disk_space(self, directory: StoreDirectory, size: int) -> bool:
         """Returns whether too few members have disk space to commit a request of ``size`` bytes."""
         voters = self.voters
         full = 0

@@ -48,7 +48,7 @@ class KeyRanges:
         self._starts[first:last] = [start]
         self._ends[first:last] = [end]
 
-    def union(self, other: "KeyRanges") -> "KeyRanges":
+    def union(self, other: KeyRanges) -> KeyRanges:
         """Merges the smaller set into the larger set and returns the larger. Only the returned set may be
         used afterwards.
         """

@@ -6,7 +6,7 @@ machine directly.
 
 import random
 from collections.abc import Coroutine
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kube.base.clock import Clock
 from kube.base.durations import Span
@@ -57,9 +57,7 @@ from kube.store.requests import (
 )
 from kube.store.subscriptions import Subscription, create_stream
 from kube.store.transport import RaftTransport
-
-if TYPE_CHECKING:
-    from kube.store.wal.directory import StoreDirectory
+lazy from kube.store.wal.directory import StoreDirectory
 
 _log = get_logger(__name__)
 
@@ -79,7 +77,7 @@ class LocalStore(StoreClient):
         clock: Clock,
         rng: random.Random,
         transport: RaftTransport | None = None,
-        directory: "StoreDirectory | None" = None,
+        directory: StoreDirectory | None = None,
         *,
         front: StoreFrontend | None = None,
         deferred: DeferredWrites | None = None,

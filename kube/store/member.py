@@ -13,7 +13,7 @@ disk sync, a large snapshot or a long run of entries. ``handle`` then returns Tr
 import random
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, cast
+from typing import Any, Protocol, TypeAlias, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -43,9 +43,7 @@ from kube.store.raft.storage import StableStorage
 from kube.store.requests import LeaseRevokeRequest, only_removes_data, request_size
 from kube.store.transport import Delivery, PeerUnreachable, RaftTransport, SnapshotDeliveryReport
 from kube.store.wal.syncer import Syncer
-
-if TYPE_CHECKING:
-    from kube.store.wal.storage import WalStorage
+lazy from kube.store.wal.storage import WalStorage
 
 PRUNE_BATCHES = 100
 """After a compaction, old revisions are removed from memory in about this many batches."""
@@ -117,7 +115,7 @@ class MemberObserver(Protocol):
     in one process.
     """
 
-    def on_leadership_changed(self, member: "Member") -> None:
+    def on_leadership_changed(self, member: Member) -> None:
         """Called when the member gains or loses leadership, starts serving as leader, or learns of a
         different leader.
         """
@@ -127,7 +125,7 @@ class MemberObserver(Protocol):
         """Called with proposals that the member could not accept, for example because it is not the leader."""
         ...
 
-    def on_watch_fanout_pending(self, member: "Member") -> None:
+    def on_watch_fanout_pending(self, member: Member) -> None:
         """Called when the member has postponed some watch events. The observer must call
         ``deliver_postponed_watch_events`` to deliver them.
         """
@@ -137,15 +135,15 @@ class MemberObserver(Protocol):
         """Called when a watch's sink has raised an exception, which closed the watch."""
         ...
 
-    def on_members_changed(self, member: "Member") -> None:  # noqa: ARG002  # used by subclasses
+    def on_members_changed(self, member: Member) -> None:  # noqa: ARG002  # used by subclasses
         """Called when ``machine.members`` has changed."""
         return
 
-    def on_snapshot_installed(self, member: "Member") -> None:  # noqa: ARG002  # used by subclasses
+    def on_snapshot_installed(self, member: Member) -> None:  # noqa: ARG002  # used by subclasses
         """Called when the member has installed a snapshot, which replaces its ``machine``."""
         return
 
-    def on_reads_ready(self, member: "Member", contexts: Sequence[int]) -> None:  # noqa: ARG002  # used by subclasses
+    def on_reads_ready(self, member: Member, contexts: Sequence[int]) -> None:  # noqa: ARG002  # used by subclasses
         """Called when the member can serve linearizable reads that were waiting. ``contexts`` are their IDs,
         as passed to ``node.read_index``.
         """
@@ -166,7 +164,7 @@ def _committed_entries_before(committed: list[Entry], entries: list[Entry]) -> l
 
 
 def _keep_proposals_that_fit_on_disk(
-    proposals: list[PendingProposal], disk: "WalStorage"
+    proposals: list[PendingProposal], disk: WalStorage
 ) -> list[PendingProposal]:
     """Returns the proposals that fit on the disk, and fails the rest with DiskFullError."""
     if (
@@ -186,14 +184,14 @@ def _keep_proposals_that_fit_on_disk(
     return fitting
 
 
-def _as_wal_storage(storage: StableStorage) -> "WalStorage | None":
+def _as_wal_storage(storage: StableStorage) -> WalStorage | None:
     """Returns the storage if it is disk-backed, otherwise None. Avoids ``isinstance`` so that in-memory
     stores never import the WAL.
     """
     return cast("WalStorage", storage) if getattr(storage, "is_on_disk", False) else None
 
 
-async def fsync_and_resume_member(member: "Member", syncer: Syncer) -> None:
+async def fsync_and_resume_member(member: Member, syncer: Syncer) -> None:
     """Syncs the disk and resumes processing until the member can accept new inputs. Await this when
     ``handle`` returns True.
 

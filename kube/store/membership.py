@@ -59,7 +59,7 @@ class MemberTable(msgspec.Struct, frozen=True):
         """
         self.with_change(change)
 
-    def with_change(self, change: ConfChange) -> "MemberTable":
+    def with_change(self, change: ConfChange) -> MemberTable:
         """Returns a new table with the change applied. Raises the same errors as ``validate_change``."""
         # ``context`` holds the MemberInfo of each added or updated member. An ADD_NODE change without a
         # MemberInfo promotes a learner.
@@ -70,9 +70,7 @@ class MemberTable(msgspec.Struct, frozen=True):
             table = _HANDLER_BY_CONF_CHANGE_TYPE[single.type](table, single.node, infos)
         return table
 
-    def with_published_attributes(
-        self, member: int, name: str, client_urls: tuple[str, ...]
-    ) -> "MemberTable":
+    def with_published_attributes(self, member: int, name: str, client_urls: tuple[str, ...]) -> MemberTable:
         """Returns a new table with the name and client URLs that a started member has published. Removed
         members are ignored.
         """
@@ -84,7 +82,7 @@ class MemberTable(msgspec.Struct, frozen=True):
             self.removed,
         )
 
-    def _add_member(self, member: int, infos: Mapping[int, MemberInfo], *, learner: bool) -> "MemberTable":
+    def _add_member(self, member: int, infos: Mapping[int, MemberInfo], *, learner: bool) -> MemberTable:
         if member in self.removed:
             raise MemberNotFoundError(member)
         info = infos.get(member)
@@ -98,19 +96,19 @@ class MemberTable(msgspec.Struct, frozen=True):
         added = replace(info, name="", client_urls=(), is_learner=learner)
         return MemberTable.from_members((*self.members, added), self.removed)
 
-    def _promote_member(self, member: int) -> "MemberTable":
+    def _promote_member(self, member: int) -> MemberTable:
         info = self.get(member)
         if not info.is_learner:
             raise MemberNotLearnerError(member)
         return self._with_member_replaced(replace(info, is_learner=False))
 
-    def _remove_member(self, member: int) -> "MemberTable":
+    def _remove_member(self, member: int) -> MemberTable:
         self.get(member)
         return MemberTable.from_members(
             [each for each in self.members if each.id != member], (*self.removed, member)
         )
 
-    def _update_member(self, member: int, infos: Mapping[int, MemberInfo]) -> "MemberTable":
+    def _update_member(self, member: int, infos: Mapping[int, MemberInfo]) -> MemberTable:
         info = self.get(member)
         new = infos.get(member, info)
         self._require_unique_peer_urls(new)
@@ -121,7 +119,7 @@ class MemberTable(msgspec.Struct, frozen=True):
         if any(url in taken for url in info.peer_urls):
             raise PeerURLExistsError
 
-    def _with_member_replaced(self, info: MemberInfo) -> "MemberTable":
+    def _with_member_replaced(self, info: MemberInfo) -> MemberTable:
         return MemberTable(tuple(info if each.id == info.id else each for each in self.members), self.removed)
 
     # ---- checks that a membership change keeps quorum

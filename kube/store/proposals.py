@@ -24,7 +24,7 @@ class PendingProposal(msgspec.Struct, eq=False):
     request: Request | ConfChange
     size: int
     notes: Mapping[bytes, object] | None
-    future: "asyncio.Future[object]"
+    future: asyncio.Future[object]
     deadline: int
     """The request times out once the store has run this many periodic timeout checks."""
     owner: object | None = None

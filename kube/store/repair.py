@@ -8,7 +8,7 @@ import math
 import zlib
 from collections.abc import Callable
 from functools import cache
-from typing import Any, Final, TypeVar, get_args
+from typing import Any, Final, get_args
 
 import msgspec
 from msgspec import inspect
@@ -18,8 +18,6 @@ from kube.store.kv import Compare, KeyValue, Range
 from kube.store.lease import LeaseSnapshot
 from kube.store.requests import Request
 
-T = TypeVar("T")
-
 LOST_AND_FOUND: Final = b"/lost+found/"
 """The prefix of keys that were not bytes. ``"a"`` and ``b"a"`` were different keys, and must remain so."""
 _STRUCTS_WITH_ARGUMENTS: Final = (*get_args(Request), Compare, KeyValue, LeaseSnapshot, Range)
@@ -28,7 +26,7 @@ _LONGEST_TTL: Final = 1 << 62
 _get_type_info: Callable[[Any], inspect.Type] = cache(inspect.type_info)
 
 
-def decode_or_repair(decoder: "msgspec.msgpack.Decoder[T]", data: bytes | memoryview) -> T:
+def decode_or_repair[T](decoder: msgspec.msgpack.Decoder[T], data: bytes | memoryview) -> T:
     """Raises DecodeError if the data is malformed in any other way."""
     try:
         return decoder.decode(data)

@@ -7,7 +7,6 @@ memory.
 import math
 import random
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from kube.base.clock import Clock, get_timer_scheduler
 from kube.store.administration import Alarm, AlarmType, MemberInfo
@@ -22,9 +21,7 @@ from kube.store.quiescence import IdleRaftTickPauser
 from kube.store.raft.config import Config
 from kube.store.raft.storage import MemoryStorage, StableStorage, get_log_position
 from kube.store.transport import InProcessTransport, RaftTransport
-
-if TYPE_CHECKING:
-    from kube.store.wal.directory import StoreDirectory
+lazy from kube.store.wal.directory import StoreDirectory
 
 THRIFTY = 64
 """How many log entries a follower may lag behind, so that the leader can send them in batches.
@@ -46,7 +43,7 @@ class InProcessFrontend(StoreFrontend):
         clock: Clock,
         rng: random.Random,
         transport: RaftTransport | None = None,
-        directory: "StoreDirectory | None" = None,
+        directory: StoreDirectory | None = None,
         *,
         deferred: DeferredWrites | None = None,
     ) -> None:

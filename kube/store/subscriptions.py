@@ -136,7 +136,7 @@ class Subscription:
 
 def create_stream(
     subscription: Subscription, sink: WatchSink | None, cancelled: Callable[[Subscription], None]
-) -> "SinkWatchHandle":
+) -> SinkWatchHandle:
     """Returns the stream object for a new watch. Without a ``sink`` to receive the events, the stream buffers
     them until they are read.
     """

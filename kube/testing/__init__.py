@@ -2,22 +2,15 @@
 this package.
 """
 
-from typing import TYPE_CHECKING
-
-from kube.base.exports import lazy_exports
-
-if TYPE_CHECKING:
-    from kube.apiserver.request_log import LoggedRequest, RequestLog
-    from kube.apiserver.testbench.faults import Faults, Rule
-    from kube.shake.core.report import Finding, Outcome, ShakeResult
-    from kube.shake.settings import ShakeSetupError
-    from kube.testing.blocking_client import BlockingClient
-    from kube.testing.certificates import ServingCertificate, serving_certificate
-    from kube.testing.prepare import Prepare
-    from kube.testing.shaking import shake
-    from kube.testing.thread import KubeServer, cluster_in_thread
-else:
-    __getattr__, __dir__ = lazy_exports(__name__)
+lazy from kube.apiserver.request_log import LoggedRequest, RequestLog
+lazy from kube.apiserver.testbench.faults import Faults, Rule
+lazy from kube.shake.core.report import Finding, Outcome, ShakeResult
+lazy from kube.shake.settings import ShakeSetupError
+lazy from kube.testing.blocking_client import BlockingClient
+lazy from kube.testing.certificates import ServingCertificate, serving_certificate
+lazy from kube.testing.prepare import Prepare
+lazy from kube.testing.shaking import shake
+lazy from kube.testing.thread import KubeServer, cluster_in_thread
 
 __all__ = [
     "BlockingClient",

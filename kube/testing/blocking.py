@@ -9,13 +9,9 @@ from concurrent.futures import CancelledError, Future
 from contextlib import AbstractAsyncContextManager, ExitStack, contextmanager
 from functools import partial, wraps
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, ParamSpec, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Final, Self
 
 from kube.base.unpatched import asyncio, time
-
-T = TypeVar("T", default=Any)  # defaults to Any, for a Kubernetes kind given as a string
-
-P = ParamSpec("P")
 
 _FORKED_MESSAGE: Final = (
     "this process was forked, and the cluster's thread runs only in its parent: connect over HTTPS instead, for "
@@ -177,7 +173,7 @@ class BlockingProxy:
             return value
 
 
-class BlockingContext(BlockingProxy, Generic[T]):
+class BlockingContext[T = Any](BlockingProxy):
     """Wraps an async context manager for use in a plain ``with`` statement."""
 
     def __enter__(self) -> T:
@@ -190,7 +186,7 @@ class BlockingContext(BlockingProxy, Generic[T]):
             self._close("__aexit__", *error)
 
 
-class BlockingStream(BlockingProxy, Generic[T]):
+class BlockingStream[T = Any](BlockingProxy):
     """Wraps a watch or another async iterator for use in a plain ``for`` loop. Exiting a ``with`` block closes it."""
 
     def __iter__(self) -> Self:
@@ -234,17 +230,19 @@ def _wrap_as_blocking(method: Callable[..., Any]) -> Callable[..., Any]:
 # overloads of one function, because mypy would then treat ``watch`` as untyped.
 
 
-def blocking_method(method: Callable[Concatenate[Any, P], Awaitable[T]]) -> Callable[Concatenate[Any, P], T]:
+def blocking_method[**P, T = Any](
+    method: Callable[Concatenate[Any, P], Awaitable[T]],
+) -> Callable[Concatenate[Any, P], T]:
     return _wrap_as_blocking(method)
 
 
-def blocking_stream(
+def blocking_stream[**P, T = Any](
     method: Callable[Concatenate[Any, P], AsyncIterator[T]],
 ) -> Callable[Concatenate[Any, P], BlockingStream[T]]:
     return _wrap_as_blocking(method)
 
 
-def blocking_context(
+def blocking_context[**P, T = Any](
     method: Callable[Concatenate[Any, P], AbstractAsyncContextManager[T]],
 ) -> Callable[Concatenate[Any, P], BlockingContext[T]]:
     return _wrap_as_blocking(method)

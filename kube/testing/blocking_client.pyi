@@ -18,7 +18,7 @@ from kube.base.durations import Span, WholeSeconds
 from kube.client.classes.model import CustomResource
 from kube.client.interface import ObjectList
 from kube.client.keys import HasMetadata
-from kube.client.kinds import Kind, T
+from kube.client.kinds import Kind
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
 from kube.client.typed import PatchBody, PatchName, PropagationPolicy, Selector, WholeObjectSubresource
 from kube.sdk.client import Object, Predicate, Source, Target
@@ -40,7 +40,7 @@ class BlockingClient(BlockingProxy):
     @overload
     def apply(
         self,
-        source: "type[CustomResource]",
+        source: type[CustomResource],
         *,
         namespace: str | None = None,
         field_manager: str = "",
@@ -51,7 +51,7 @@ class BlockingClient(BlockingProxy):
     ) -> tuple[CustomResourceDefinition]:
         """Creates or updates objects with server-side apply and returns them in the order of ``source``. The source is a dict, a typed object, a ``CustomResource`` class (for its CRD), a YAML or JSON string, a file or directory path, or a list of these."""
     @overload
-    def apply(
+    def apply[T: HasMetadata = Any](
         self,
         source: T,
         *,
@@ -64,7 +64,7 @@ class BlockingClient(BlockingProxy):
     ) -> tuple[T]:
         """Creates or updates objects with server-side apply and returns them in the order of ``source``. The source is a dict, a typed object, a ``CustomResource`` class (for its CRD), a YAML or JSON string, a file or directory path, or a list of these."""
     @overload
-    def apply(
+    def apply[T: HasMetadata = Any](
         self,
         source: Iterable[T],
         *,
@@ -91,7 +91,7 @@ class BlockingClient(BlockingProxy):
         """Creates or updates objects with server-side apply and returns them in the order of ``source``. The source is a dict, a typed object, a ``CustomResource`` class (for its CRD), a YAML or JSON string, a file or directory path, or a list of these."""
     def bind(self, binding: Binding, *, dry_run: bool = False) -> Status:
         """Binds the pod named in the Binding's metadata to the target node."""
-    def create(
+    def create[T: HasMetadata = Any](
         self,
         obj: T | Mapping[str, Any],
         *,
@@ -103,12 +103,12 @@ class BlockingClient(BlockingProxy):
     ) -> T:
         """Creates an object and returns it as stored. If ``metadata.generate_name`` is set, the server generates the name. For ``owner``, see ``apply``."""
     @overload
-    def create_from_manifest(
+    def create_from_manifest[T: HasMetadata = Any](
         self, text: T, *, namespace: str | None = None, dry_run: bool = False, source: str = "the manifest"
     ) -> tuple[T]:
         """Like ``apply``, but sends a create request for each object of the manifest, in order. A string is always treated as manifest content, never as a path. ``source`` names the manifest in error messages."""
     @overload
-    def create_from_manifest(
+    def create_from_manifest[T: HasMetadata = Any](
         self,
         text: Iterable[T],
         *,
@@ -133,11 +133,11 @@ class BlockingClient(BlockingProxy):
         kind: Kind[Any],
         name: str,
         subresource: Literal["token"],
-        body: "TokenRequest",
+        body: TokenRequest,
         *,
         namespace: str | None = None,
         dry_run: bool = False,
-    ) -> "TokenRequest":
+    ) -> TokenRequest:
         """Posts to a subresource such as ``pods/binding``, ``pods/eviction`` or ``serviceaccounts/token``."""
     @overload
     def create_subresource(
@@ -163,7 +163,7 @@ class BlockingClient(BlockingProxy):
         dry_run: bool = False,
     ) -> Any:
         """Posts to a subresource such as ``pods/binding``, ``pods/eviction`` or ``serviceaccounts/token``."""
-    def delete(
+    def delete[T: HasMetadata = Any](
         self,
         kind: Target[T],
         name: str = "",
@@ -176,7 +176,7 @@ class BlockingClient(BlockingProxy):
         missing_ok: bool = False,
     ) -> T | Status:
         """Deletes an object: ``delete(obj)`` or ``delete(Pod, "web")``. Returns the object if it still exists (graceful deletion, finalizers), otherwise the deleted object or a Status. With ``missing_ok``, returns a NotFound Status if the object does not exist."""
-    def delete_collection(
+    def delete_collection[T: HasMetadata = Any](
         self,
         kind: Kind[T],
         *,
@@ -223,7 +223,7 @@ class BlockingClient(BlockingProxy):
     ) -> BlockingStream[str]:
         """Streams the log line by line, without line terminators, until the container exits. The arguments are as for ``logs``. For an unfinished Job or its pod, it first waits until the container has started. A timeout around a read loses no line."""
     @overload
-    def get(
+    def get[T: HasMetadata = Any](
         self,
         kind: Target[T],
         name: str = "",
@@ -233,7 +233,7 @@ class BlockingClient(BlockingProxy):
     ) -> T:
         """Returns an object: ``get(Pod, "web")`` or ``get("pod/web")``. ``resource_version="0"`` lets the server respond from its cache. With ``missing_ok``, returns None if the object does not exist."""
     @overload
-    def get(
+    def get[T: HasMetadata = Any](
         self,
         kind: Target[T],
         name: str = "",
@@ -248,10 +248,10 @@ class BlockingClient(BlockingProxy):
     @overload
     def get_subresource(
         self, kind: Kind[Any], name: str, subresource: Literal["scale"], *, namespace: str | None = None
-    ) -> "Scale":
+    ) -> Scale:
         """Returns a subresource's object, such as the Scale of ``deployments/scale``."""
     @overload
-    def get_subresource(
+    def get_subresource[T: HasMetadata = Any](
         self, kind: Kind[T], name: str, subresource: WholeObjectSubresource, *, namespace: str | None = None
     ) -> T:
         """Returns a subresource's object, such as the Scale of ``deployments/scale``."""
@@ -262,7 +262,7 @@ class BlockingClient(BlockingProxy):
         """Returns a subresource's object, such as the Scale of ``deployments/scale``."""
     def learn_custom_resources(self) -> None:
         """Loads the CRDs so that ``resource`` and ``Informer`` know their kinds. Ordinary requests discover kinds automatically."""
-    def list(
+    def list[T: HasMetadata = Any](
         self,
         kind: Kind[T],
         *,
@@ -305,7 +305,7 @@ class BlockingClient(BlockingProxy):
     ) -> Scale:
         """Patches an object: ``patch("pod", "web", changes)`` or ``patch(obj, changes)``. If ``type`` is omitted, a list is a JSON patch and a dict is a strategic merge patch (a merge patch for custom resources). The type ``apply`` requires ``field_manager``."""
     @overload
-    def patch(
+    def patch[T: HasMetadata = Any](
         self,
         kind: Target[T],
         name: str | PatchBody,
@@ -337,7 +337,7 @@ class BlockingClient(BlockingProxy):
         namespace: str | None = None,
     ) -> None:
         """Sets the replica count without waiting for the pods: ``scale("deployment", "web", 3)`` or ``scale(obj, 3)``."""
-    def set_condition(
+    def set_condition[T: HasMetadata = Any](
         self,
         obj: T,
         type: str,
@@ -348,7 +348,7 @@ class BlockingClient(BlockingProxy):
         fields: Mapping[str, Any] | Struct | None = None,
     ) -> T:
         """Sets a status condition for the object's current generation. A ``status`` of None means Unknown."""
-    def update(
+    def update[T: HasMetadata = Any](
         self,
         obj: T | Mapping[str, Any],
         *,
@@ -363,7 +363,7 @@ class BlockingClient(BlockingProxy):
         self, kind: Kind[Any], name: str, scale: Scale, *, namespace: str | None = None, dry_run: bool = False
     ) -> Scale:
         """Writes back a Scale returned by ``get_scale``. Unlike ``scale``, raises ConflictError if the object has changed since it was read."""
-    def update_status(
+    def update_status[T: HasMetadata = Any](
         self,
         obj: T | Mapping[str, Any],
         *,
@@ -373,7 +373,7 @@ class BlockingClient(BlockingProxy):
     ) -> T:
         """Replaces the status. All other fields of ``obj`` except its metadata are ignored. Raises ConflictError if the object has changed since it was read, unless the same reconcile has changed it."""
     @overload
-    def update_subresource(
+    def update_subresource[T: HasMetadata = Any](
         self,
         kind: Kind[Any],
         name: str,
@@ -399,7 +399,7 @@ class BlockingClient(BlockingProxy):
     def version(self) -> dict[str, str]:
         """Returns the server's /version response, which includes ``major``, ``minor`` and ``gitVersion``."""
     @overload
-    def wait_for(
+    def wait_for[T: HasMetadata = Any](
         self,
         kind: Target[T],
         name: Predicate[T] = "",
@@ -411,7 +411,7 @@ class BlockingClient(BlockingProxy):
     ) -> T:
         """Waits until the object exists and satisfies ``predicate``. The predicate is a function (which may be ``async``) or the name of a condition or phase: ``wait_for("deployment/web", "Available")`` or ``wait_for(pod, "Running")``. By default, waits until the object is ready."""
     @overload
-    def wait_for(
+    def wait_for[T: HasMetadata = Any](
         self,
         kind: Kind[T],
         name: Predicate[T] = "",
@@ -426,7 +426,7 @@ class BlockingClient(BlockingProxy):
         self, kind: Target[Any], name: str = "", *, namespace: str | None = None, timeout: Span | None = 30.0
     ) -> None:
         """Waits until the object is deleted. A new object with the same name does not prolong the wait."""
-    def watch(
+    def watch[T: HasMetadata = Any](
         self,
         kind: Kind[T],
         *,

@@ -55,7 +55,7 @@ class ExistingServer(KubeServer):
             skip(f"it uses {name}")
         raise AttributeError(f"'KubeServer' object has no attribute {name!r}")
 
-    def running(self, controller: "Controller[Any] | Operator", **options: Any) -> BlockingContext[str]:
+    def running(self, controller: Controller[Any] | Operator, **options: Any) -> BlockingContext[str]:
         if has_webhooks(controller):
             skip("it runs webhooks in process")
         return super().running(controller, **options)

@@ -1,7 +1,7 @@
 """Follows which rules in the arguments ``programs`` and ``simulation`` of a test's markers have matched."""
 
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import ApiError
@@ -9,9 +9,7 @@ from kube.base.unpatched import asyncio
 from kube.cluster.config import ClusterConfig
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.unmatched_rules import UnmatchedRules
-
-if TYPE_CHECKING:
-    from kube.cluster.cluster import Cluster
+lazy from kube.cluster.cluster import Cluster
 
 _READ_SECONDS: Final = 5.0
 
@@ -24,7 +22,7 @@ class MarkerRules(UnmatchedRules):
         script = config.script or ClusterScript()
         super().__init__((*config.image_rules, *script.pods, *script.images, *script.failures))
 
-    async def observe_cluster(self, cluster: "Cluster") -> None:
+    async def observe_cluster(self, cluster: Cluster) -> None:
         """Reads the nodes, and the pods that have not reached one. The test may have broken or stopped the cluster."""
         if not self.unmatched:
             return

@@ -9,31 +9,32 @@ from functools import partial
 from importlib.util import find_spec
 from inspect import signature
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import Any, Final, cast
 
 import pytest
 
 from kube.base.extras import build_pip_install_command
 from kube.base.recent_output import RECORDERS, RecentOutput
 from kube.base.unpatched import asyncio
+from kube.testing.imports import list_loaded_names
 from kube.testing.markers import MARKER_USED_STASH_KEY, merge_markers, uses_cluster
 from kube.testing.redirect import blocking_clients, redirecting_clients
 from kube.testing.requirements import Requirements, follow_marker_rules
-
-if TYPE_CHECKING:
-    from kube.cluster.cluster import Cluster
-    from kube.snapshots.snapshot import Snapshot
-    from kube.testing.existing_cluster import ExistingCluster
-    from kube.testing.prepare import Prepare
-    from kube.testing.thread import KubeServer
-    from kube.testing.watchdog import DeadlockWatchdog
+lazy from kube.client.kubeconfig import kubeconfig
+lazy from kube.cluster.cluster import Cluster
+lazy from kube.snapshots.snapshot import Snapshot
+lazy from kube.testing.existing_cluster import ExistingCluster
+lazy from kube.testing.prepare import Prepare
+lazy from kube.testing.thread import KubeServer
+lazy from kube.testing.watchdog import DeadlockWatchdog
+lazy from kube.why.report import describe_unready_objects
 
 _FAILURE_REPORTS_STASH_KEY: Final = pytest.StashKey[dict[str, Callable[[], str]]]()
 """The pytest stash key of a dict that maps each active fixture's name to a function that describes the
 fixture's cluster.
 """
-_WATCHDOG_STASH_KEY: Final["pytest.StashKey[DeadlockWatchdog]"] = pytest.StashKey()
-_EXISTING_STASH_KEY: Final["pytest.StashKey[ExistingCluster]"] = pytest.StashKey()
+_WATCHDOG_STASH_KEY: Final[pytest.StashKey[DeadlockWatchdog]] = pytest.StashKey()
+_EXISTING_STASH_KEY: Final[pytest.StashKey[ExistingCluster]] = pytest.StashKey()
 _LAST_STEPS_STASH_KEY: Final = pytest.StashKey[list[Callable[[], object]]]()
 """What to call after the test has passed, while its cluster still runs."""
 
@@ -65,14 +66,12 @@ def _kube_clean_up_existing_cluster(request: pytest.FixtureRequest) -> Iterator[
 
 
 @pytest.fixture
-def kube_server(request: pytest.FixtureRequest, kube_snapshot: "Snapshot | None") -> Iterator["KubeServer"]:
+def kube_server(request: pytest.FixtureRequest, kube_snapshot: Snapshot | None) -> Iterator[KubeServer]:
     """A per-test cluster that runs in a background thread, with HTTPS and blocking methods. $KUBECONFIG
     points to it during the test.
 
     ``@pytest.mark.kube_cluster(nodes=3, manifests="deploy")`` passes arguments to ``KubeServer``.
     """
-    from kube.testing.thread import KubeServer  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
-
     settings = _get_cluster_settings(request, kube_snapshot)
     if (existing := request.config.stash.get(_EXISTING_STASH_KEY, None)) is not None:
         existing.skip_unless_supported(settings)
@@ -107,9 +106,9 @@ def _kube_needs_asyncio(pytestconfig: pytest.Config) -> None:
 @pytest.fixture
 def kube_cluster(
     request: pytest.FixtureRequest,
-    kube_snapshot: "Snapshot | None",  # noqa: ARG001  # pytest must know it in advance, in case it has parameters
+    kube_snapshot: Snapshot | None,  # noqa: ARG001  # pytest must know it in advance, in case it has parameters
     _kube_needs_asyncio: None,
-) -> "Cluster":
+) -> Cluster:
     """A per-test cluster that runs on the test's event loop. $KUBECONFIG points to it if it has ``listen``, and to no
     cluster otherwise.
 
@@ -140,8 +139,8 @@ def _define_cluster_fixture(scope: Any) -> object:
 
     @fixture(name=f"_kube_cluster_on_{scope}_loop", **options)
     async def cluster_on_loop(
-        request: pytest.FixtureRequest, kube_snapshot: "Snapshot | None"
-    ) -> AsyncIterator["Cluster"]:
+        request: pytest.FixtureRequest, kube_snapshot: Snapshot | None
+    ) -> AsyncIterator[Cluster]:
         async with _run_cluster(request, kube_snapshot) as cluster:
             yield cluster
 
@@ -154,14 +153,9 @@ if find_spec("pytest_asyncio") is not None:
 
 @asynccontextmanager
 async def _run_cluster(
-    request: pytest.FixtureRequest, kube_snapshot: "Snapshot | None"
-) -> AsyncIterator["Cluster"]:
-    from kube.cluster.cluster import Cluster  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
-    from kube.testing.watchdog import DeadlockWatchdog  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
-
+    request: pytest.FixtureRequest, kube_snapshot: Snapshot | None
+) -> AsyncIterator[Cluster]:
     def describe_unready_workloads() -> str:
-        from kube.why.report import describe_unready_objects  # noqa: PLC0415  # lazy import: needed only when a test fails
-
         return loop.run_until_complete(describe_unready_objects(cluster.client, cluster.client.logs))
 
     def list_apiserver_sockets() -> list[Any]:
@@ -186,8 +180,6 @@ def kube_kubeconfig(request: pytest.FixtureRequest) -> Iterator[Path]:
     """The path of a kubeconfig for a shared cluster that serves HTTPS until the test session ends. $KUBECONFIG
     points to it meanwhile.
     """
-    from kube.testing.thread import KubeServer  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
-
     existing = request.config.stash.get(_EXISTING_STASH_KEY, None)
     with (
         nullcontext() if existing is None else existing.cleaning_up("the session"),
@@ -199,7 +191,7 @@ def kube_kubeconfig(request: pytest.FixtureRequest) -> Iterator[Path]:
 
 
 @pytest.fixture(scope="session")
-def kube_snapshot() -> "Snapshot | None":
+def kube_snapshot() -> Snapshot | None:
     """Override this fixture to return a snapshot. ``kube_server`` and ``kube_cluster`` then start each test
     from a copy of it.
     """
@@ -207,12 +199,10 @@ def kube_snapshot() -> "Snapshot | None":
 
 
 @pytest.fixture(scope="session")
-def kube_prepare(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory) -> "Prepare":
+def kube_prepare(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory) -> Prepare:
     """A factory for snapshots. ``kube_prepare("shop", install, nodes=3)`` returns a snapshot of a
     ``KubeServer`` taken after ``install(server)``.
     """
-    from kube.testing.prepare import Prepare  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
-
     own = tmp_path_factory.getbasetemp()
     return Prepare(
         own.parent if hasattr(pytestconfig, "workerinput") else own
@@ -221,11 +211,9 @@ def kube_prepare(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathF
 
 @asynccontextmanager
 async def _run_with_redirected_clients(
-    request: pytest.FixtureRequest, cluster: "Cluster"
-) -> AsyncIterator["Cluster"]:
+    request: pytest.FixtureRequest, cluster: Cluster
+) -> AsyncIterator[Cluster]:
     """If the test has another fixture's cluster too, new clients go on reaching that one."""
-    from kube.client.kubeconfig import kubeconfig  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
-
     async with AsyncExitStack() as parts:
         if request.config.stash[_FAILURE_REPORTS_STASH_KEY].keys() & request.fixturenames:
             await parts.enter_async_context(cluster)
@@ -238,7 +226,7 @@ async def _run_with_redirected_clients(
         yield cluster
 
 
-def _get_cluster_settings(request: pytest.FixtureRequest, snapshot: "Snapshot | None") -> dict[str, Any]:
+def _get_cluster_settings(request: pytest.FixtureRequest, snapshot: Snapshot | None) -> dict[str, Any]:
     request.node.stash[MARKER_USED_STASH_KEY] = True
     return {"snapshot": snapshot, **merge_markers(request.node, "kube_cluster")}
 
@@ -275,8 +263,6 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     if (path := config.getoption("kube_kubeconfig", None)) is not None:
-        from kube.testing.existing_cluster import ExistingCluster  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
-
         config.stash[_EXISTING_STASH_KEY] = ExistingCluster(config, path)
         config.pluginmanager.register(config.stash[_EXISTING_STASH_KEY])
     config.stash[_FAILURE_REPORTS_STASH_KEY] = {}
@@ -363,3 +349,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
         if RECORDERS and (text := RECORDERS[-1].format()):
             result.sections.append(("Last lines of the pods' programs", text))
     return result
+
+
+def __dir__() -> list[str]:
+    return list_loaded_names(globals())

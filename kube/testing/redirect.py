@@ -17,6 +17,7 @@ import pytest
 from kube.base.private_files import private_temporary_directory
 from kube.base.unpatched import asyncio
 from kube.client.kubeconfig.environment import select_cluster_variables
+lazy from kube.testing.workers import pass_on_cluster_variables
 
 _DEFAULT_PATH: Final = "~/.kube/config"
 _OFFICIAL_VARIABLE: Final = "KUBE_CONFIG_DEFAULT_LOCATION"
@@ -57,8 +58,6 @@ def blocking_clients() -> Iterator[Path]:
 
 @cache
 def _patch_multiprocessing() -> None:
-    from kube.testing.workers import pass_on_cluster_variables  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
-
     pass_on_cluster_variables(_redirect_worker)
 
 

@@ -8,25 +8,23 @@ import sys
 from collections import Counter
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import pytest
 
 from kube.base.running_test import ERROR_LISTENERS, FAULT_LISTENERS, POD_LISTENERS, listening
 from kube.testing.failed_checks import find_failed_check, reporting_logged_checks
 from kube.testing.markers import uses_cluster
-
-if TYPE_CHECKING:
-    from kube.apiserver.testbench.faults import Rule
-    from kube.testing.marker_rules import MarkerRules
+lazy from kube.apiserver.testbench.faults import Rule
+lazy from kube.testing.marker_rules import MarkerRules
 
 _MARKERS: Final = ("kube_cluster", "kube_simulation")
 _RULE_ARGUMENTS: Final = ("programs", "simulation")
-_RULES_STASH_KEY: Final["pytest.StashKey[dict[str, MarkerRules]]"] = pytest.StashKey()
+_RULES_STASH_KEY: Final[pytest.StashKey[dict[str, MarkerRules]]] = pytest.StashKey()
 
 
 @contextmanager
-def follow_marker_rules(item: pytest.Item, settings: Mapping[str, Any]) -> Iterator[list["MarkerRules"]]:
+def follow_marker_rules(item: pytest.Item, settings: Mapping[str, Any]) -> Iterator[list[MarkerRules]]:
     """Shows the pods of all nodes to the rules in a test's settings."""
     rules = {name: _parse_rules(name, settings[name]) for name in _RULE_ARGUMENTS if settings.get(name)}
     item.stash[_RULES_STASH_KEY] = rules
@@ -38,9 +36,7 @@ def follow_marker_rules(item: pytest.Item, settings: Mapping[str, Any]) -> Itera
         yield list(rules.values())
 
 
-def _parse_rules(argument: str, value: object) -> "MarkerRules":
-    from kube.testing.marker_rules import MarkerRules  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
-
+def _parse_rules(argument: str, value: object) -> MarkerRules:
     return MarkerRules(argument, value)
 
 
@@ -112,9 +108,7 @@ class Requirements:
     # Faults
 
     @pytest.hookimpl(wrapper=True)
-    def pytest_fixture_setup(
-        self, fixturedef: "pytest.FixtureDef[object]"
-    ) -> Generator[None, object, object]:
+    def pytest_fixture_setup(self, fixturedef: pytest.FixtureDef[object]) -> Generator[None, object, object]:
         faults: list[Rule] = []
         with listening(FAULT_LISTENERS, faults.append):
             result = yield

@@ -12,9 +12,11 @@ from typing import Any, Final
 
 import pytest
 
+from kube.testing.imports import list_loaded_names
 from kube.testing.markers import MARKER_USED_STASH_KEY, merge_markers
 from kube.testing.requirements import follow_marker_rules
 from kube.testing.seed_reports import identify_failure, show_each_failure_once, show_notes
+lazy from kube.testing.seeded_run import SeededRun
 
 _MARKER: Final = "kube_simulation"
 _DEFAULT_SEEDS: Final = 20
@@ -112,8 +114,6 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
     item = pyfuncitem
     if _FUNCTION_STASH_KEY not in item.stash:
         return None
-    from kube.testing.seeded_run import SeededRun  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
-
     settings = _get_settings(item)
     settings.pop("seeds", None)
     arguments = {name: item.funcargs[name] for name in item._fixtureinfo.argnames}  # noqa: SLF001  # as in pytest's own hook
@@ -172,3 +172,7 @@ def pytest_terminal_summary(terminalreporter: Any) -> Generator[None]:
     with show_each_failure_once(terminalreporter.stats):
         yield
     show_notes(terminalreporter)
+
+
+def __dir__() -> list[str]:
+    return list_loaded_names(globals())

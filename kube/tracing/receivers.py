@@ -10,6 +10,8 @@ from contextlib import suppress
 from email.utils import parsedate_to_datetime
 from typing import Any, Final, Protocol
 
+lazy import aiohttp
+
 from kube.base.outgoing.bodies import read_at_most
 from kube.base.wire.protowire import Value, WireError, iter_fields
 from kube.tracing import zipkin
@@ -17,6 +19,7 @@ from kube.tracing.configuration import is_http_endpoint
 from kube.tracing.environment import DEFAULTS, ExportSettings
 from kube.tracing.otlp import encode_export_request
 from kube.tracing.tracer import Span
+lazy from kube.base.outgoing.connections import create_plain_session
 
 _RETRY_INFO_TYPE_URL: Final = b"type.googleapis.com/google.rpc.RetryInfo"
 _HTTP_EXPORT_PATH: Final = "/v1/traces"
@@ -63,8 +66,6 @@ def create_span_receiver(endpoint: str, settings: ExportSettings = DEFAULTS) -> 
 
 class HTTPReceiver:
     def __init__(self, endpoint: str, settings: ExportSettings) -> None:
-        import aiohttp  # noqa: PLC0415  # lazy import: rarely needed
-
         self._aiohttp = aiohttp
         self._settings = settings
         base = endpoint.rstrip("/")
@@ -97,8 +98,6 @@ class HTTPReceiver:
     async def _post(self, url: str, request: bytes, content_type: str) -> str:
         aiohttp, settings = self._aiohttp, self._settings
         if self._session is None:
-            from kube.base.outgoing.connections import create_plain_session  # noqa: PLC0415  # lazy import: it imports aiohttp
-
             self._session = create_plain_session(timeout=aiohttp.ClientTimeout(total=settings.timeout))
         headers = {**settings.headers, "content-type": content_type}
         if settings.gzip:

@@ -7,6 +7,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.metrics import Metrics
 from kube.tracing.options import TracingOptions
+lazy from kube.tracing.tracing import ClusterTracing
 
 
 def create_cause_factory(options: TracingOptions | None, clock: Clock, stack: AsyncExitStack) -> CauseFactory:
@@ -15,8 +16,6 @@ def create_cause_factory(options: TracingOptions | None, clock: Clock, stack: As
     """
     if options is None:
         return CauseFactory()
-    from kube.tracing.tracing import ClusterTracing  # noqa: PLC0415  # lazy import: tracing is rarely enabled
-
     traces = ClusterTracing(options, clock, SeededRandom.system(), Metrics())
     stack.push_async_callback(traces.aclose)
     return traces.causes

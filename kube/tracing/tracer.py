@@ -46,7 +46,7 @@ class SpanInheritingCauseFactory(CauseFactory):
     span of its parent ``Cause``.
     """
 
-    def __init__(self, tracer: "SpanTracer") -> None:
+    def __init__(self, tracer: SpanTracer) -> None:
         super().__init__()
         self.tracer = tracer
 

@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final, get_args
+from typing import Any, Final, get_args
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -42,9 +42,7 @@ from kube.why.workloads import (
     explain_workload,
     find_workload_resource,
 )
-
-if TYPE_CHECKING:
-    from kube.scheduler.config.load import SchedulerConfiguration
+lazy from kube.scheduler.config.load import SchedulerConfiguration
 
 ReadLog = Callable[[Pod, str, bool], Awaitable[str]]
 """Returns the last lines of a container's log. The arguments are the pod, the container name, and whether to
@@ -111,7 +109,7 @@ async def why(
     namespace: str = "",
     now: float | None = None,
     read_log: ReadLog | None = None,
-    configuration: "SchedulerConfiguration | None" = None,
+    configuration: SchedulerConfiguration | None = None,
     decide: bool = True,
 ) -> WhyAnswer:
     """Explains a pod, or a workload named as in kubectl (``deployment/web``). Raises ApiError.

@@ -19,11 +19,13 @@ from kube.why.evidence import PodEvidence, WhyFinding
 _MISSING_OBJECT_PATTERN: Final = re.compile(
     r'(secret|configmap|persistentvolumeclaim) "([^"]+)" not found', re.IGNORECASE
 )
-_KIND_BY_LOWERCASE_NAME: Final = {
-    "secret": "Secret",
-    "configmap": "ConfigMap",
-    "persistentvolumeclaim": "PersistentVolumeClaim",
-}
+_KIND_BY_LOWERCASE_NAME: Final = frozendict(
+    {
+        "secret": "Secret",
+        "configmap": "ConfigMap",
+        "persistentvolumeclaim": "PersistentVolumeClaim",
+    }
+)
 SETUP_FAILURE_REASONS: Final = (
     "FailedMount",
     "FailedAttachVolume",
@@ -33,12 +35,12 @@ SETUP_FAILURE_REASONS: Final = (
     "FailedSync",
 )
 """Event reasons that explain why a pod's containers can't be created yet."""
-_ADVICE_BY_WAITING_REASON: Final = {
+_ADVICE_BY_WAITING_REASON: Final = frozendict({
     "ErrImageNeverPull": "Bring the image to the node, or allow pulls with imagePullPolicy: IfNotPresent.",
     "InvalidImageName": "Correct the name of the image.",
     "ErrImagePull": "Check the name and the tag of the image, and the credentials for its registry.",
     "ImagePullBackOff": "Check the name and the tag of the image, and the credentials for its registry.",
-}  # fmt: skip
+})  # fmt: skip
 
 
 def explain_not_ready(evidence: PodEvidence) -> Iterator[WhyFinding]:

@@ -7,7 +7,7 @@ still being bound.
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -27,9 +27,7 @@ from kube.scheduler.plugins.registry import IN_TREE_PLUGINS
 from kube.scheduler.scheduler import Scheduler
 from kube.why.history import UnboundPodState, find_state_before_binding, find_state_before_nomination
 from kube.why.replay import SchedulerReplay
-
-if TYPE_CHECKING:
-    from kube.scheduler.config.load import SchedulerConfiguration
+lazy from kube.scheduler.config.load import SchedulerConfiguration
 
 _Plugins = tuple[Sequence[Profile], Mapping[str, PluginFactory]]
 PRESET_NODE_NAME_MESSAGE: Final = "the pod was created with this spec.nodeName, so no scheduler chose it"
@@ -74,7 +72,7 @@ class SchedulingDecision(Struct, frozen=True, rename="camel"):
 
 
 async def explain_scheduling(
-    client: TypedClient, pod: Pod, configuration: "SchedulerConfiguration | None" = None
+    client: TypedClient, pod: Pod, configuration: SchedulerConfiguration | None = None
 ) -> SchedulingDecision:
     """Explains why the pod was scheduled to its node, or why no node fits. Raises ApiError.
 
@@ -187,7 +185,7 @@ def _explain_replay_mismatch(node: str, explanation: Explanation, version: str) 
 
 
 def _get_scheduler_plugins(
-    name: str, configuration: "SchedulerConfiguration | None"
+    name: str, configuration: SchedulerConfiguration | None
 ) -> tuple[_Plugins, list[str]]:
     """Returns the profiles and plugin registry for the named scheduler, and notes on what can't be replayed."""
     if configuration is not None and name in {profile.scheduler_name for profile in configuration.profiles}:

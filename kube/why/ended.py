@@ -6,23 +6,25 @@ from kube.api.types.core_v1 import Container, ContainerStateTerminated, Event
 from kube.apimachinery.time import to_seconds
 from kube.why.evidence import PodEvidence, event_last_seen_time
 
-_SIGNALS: Final = {
-    1: "SIGHUP",
-    2: "SIGINT",
-    3: "SIGQUIT",
-    4: "SIGILL",
-    6: "SIGABRT",
-    7: "SIGBUS",
-    8: "SIGFPE",
-    9: "SIGKILL",
-    11: "SIGSEGV",
-    13: "SIGPIPE",
-    15: "SIGTERM",
-}
-_SHELL_EXIT_CODES: Final = {
+_SIGNALS: Final = frozendict(
+    {
+        1: "SIGHUP",
+        2: "SIGINT",
+        3: "SIGQUIT",
+        4: "SIGILL",
+        6: "SIGABRT",
+        7: "SIGBUS",
+        8: "SIGFPE",
+        9: "SIGKILL",
+        11: "SIGSEGV",
+        13: "SIGPIPE",
+        15: "SIGTERM",
+    }
+)
+_SHELL_EXIT_CODES: Final = frozendict({
     126: (", which means that the command can't be executed", "Make the file executable, or correct the command."),
     127: (", which means that the command was not found", "Correct the command, or use an image that has it."),
-}  # fmt: skip
+})  # fmt: skip
 _RESTARTING_PROBE_TYPES: Final = ("liveness", "startup")
 _KUBELET_STOP_SIGNALS: Final = (9, 15)
 """The signals that the kubelet uses to stop a container whose probe has failed."""

@@ -39,16 +39,18 @@ def _is_job_finished(job: Job) -> bool:
     return has_condition(job.status.conditions, "Complete") or has_condition(job.status.conditions, "Failed")
 
 
-_DESIRED_POD_COUNTS: Final[Mapping[str, Callable[[Any, int], int | None]]] = {
-    "Deployment": lambda obj, _: obj.spec.replicas,
-    "ReplicaSet": lambda obj, _: obj.spec.replicas,
-    "ReplicationController": lambda obj, _: obj.spec.replicas,
-    "StatefulSet": lambda obj, _: obj.spec.replicas,
-    "DaemonSet": lambda obj, _: obj.status.desired_number_scheduled,
-    "Job": _desired_job_pod_count,
-    "CronJob": lambda _, __: None,
-    "Service": lambda _, __: None,
-}
+_DESIRED_POD_COUNTS: Final[Mapping[str, Callable[[Any, int], int | None]]] = frozendict(
+    {
+        "Deployment": lambda obj, _: obj.spec.replicas,
+        "ReplicaSet": lambda obj, _: obj.spec.replicas,
+        "ReplicationController": lambda obj, _: obj.spec.replicas,
+        "StatefulSet": lambda obj, _: obj.spec.replicas,
+        "DaemonSet": lambda obj, _: obj.status.desired_number_scheduled,
+        "Job": _desired_job_pod_count,
+        "CronJob": lambda _, __: None,
+        "Service": lambda _, __: None,
+    }
+)
 """Maps each kind to a function that returns an object's desired number of pods, including succeeded pods. The
 function returns None if there is no fixed number.
 """
@@ -295,14 +297,16 @@ def _explain_service_without_pods(service: Service) -> WhyFinding:
     return WhyFinding("NoSelector", "The Service has no selector, so its endpoints are managed manually.")
 
 
-_NO_PODS_EXPLAINERS: Final[Mapping[str, Callable[[Any], WhyFinding]]] = {
-    **dict.fromkeys(
-        ("Deployment", "ReplicaSet", "ReplicationController", "StatefulSet"), _explain_scaled_to_zero
-    ),
-    "DaemonSet": _explain_no_matching_nodes,
-    "CronJob": _explain_idle_cron_job,
-    "Service": _explain_service_without_pods,
-}
+_NO_PODS_EXPLAINERS: Final[Mapping[str, Callable[[Any], WhyFinding]]] = frozendict(
+    {
+        **dict.fromkeys(
+            ("Deployment", "ReplicaSet", "ReplicationController", "StatefulSet"), _explain_scaled_to_zero
+        ),
+        "DaemonSet": _explain_no_matching_nodes,
+        "CronJob": _explain_idle_cron_job,
+        "Service": _explain_service_without_pods,
+    }
+)
 """Maps each kind to a function that explains why an object wants no pods, for example because it is scaled to zero."""
 
 

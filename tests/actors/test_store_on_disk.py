@@ -8,7 +8,6 @@ import shutil
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 
@@ -34,8 +33,6 @@ from kube.store.wal.syncer import InlineIoExecutor
 from tests.platforms import needs
 from tests.store.waiting import until
 from tests.store.wal.conftest import MemoryDisk
-
-T = TypeVar("T")
 
 OPTIONS = StorageOptions(
     wal=WalOptions(segment_bytes=20_000, allocation=8_000, reserve=2_000), snapshot_bytes=40_000
@@ -294,7 +291,7 @@ class SlowSyncer(InlineIoExecutor):
         self.go = asyncio.Event()
         self.go.set()
 
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         await self.go.wait()
         return await super().run(work)
 

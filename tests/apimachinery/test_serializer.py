@@ -40,8 +40,8 @@ class Spec(ApiStruct, frozen=True, kw_only=True, rename={"host_network": "hostNe
     since: MicroTime | None = None
     period: Duration | None = None
     extra: msgspec.Raw = msgspec.Raw()
-    either: "Port | tuple[Port, ...] | bool | None" = None
-    nested: "Spec | None" = None
+    either: Port | tuple[Port, ...] | bool | None = None
+    nested: Spec | None = None
 
 
 class Thing(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):

@@ -29,9 +29,7 @@ class HTTPServer:
         self.url = ""
 
     @asynccontextmanager
-    async def serve(
-        self, context: ssl.SSLContext | None = None, port: int = 0
-    ) -> AsyncIterator["HTTPServer"]:
+    async def serve(self, context: ssl.SSLContext | None = None, port: int = 0) -> AsyncIterator[HTTPServer]:
         app = web.Application()
         app.router.add_route("*", "/{path:.*}", self.handle)
         runner = web.AppRunner(app, shutdown_timeout=0.1, handler_cancellation=True)

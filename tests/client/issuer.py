@@ -15,7 +15,7 @@ DAY = dt.timedelta(days=1)
 class Issuer:
     """An authority as older tools made them: with basic constraints, but without usages and key identifiers."""
 
-    def __init__(self, name: str, parent: "Issuer | None" = None) -> None:
+    def __init__(self, name: str, parent: Issuer | None = None) -> None:
         self.name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
         self.key = ec.generate_private_key(ec.SECP256R1())
         self.pem = (parent or self).issue(

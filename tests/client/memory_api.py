@@ -35,7 +35,7 @@ class MemoryApi:
         self.gate: asyncio.Event | None = None
         self.uids = 0
 
-    def transport(self) -> "MemoryTransport":
+    def transport(self) -> MemoryTransport:
         return MemoryTransport(self)
 
     # Faults

@@ -18,7 +18,7 @@ class Proxy:
         self.port = 0
 
     @asynccontextmanager
-    async def serve(self, context: ssl.SSLContext | None = None) -> AsyncIterator["Proxy"]:
+    async def serve(self, context: ssl.SSLContext | None = None) -> AsyncIterator[Proxy]:
         server = await asyncio.start_server(self.meet, "127.0.0.1", 0, ssl=context)
         self.port = server.sockets[0].getsockname()[1]
         try:

@@ -51,7 +51,7 @@ def test_no_preloaded_module_imports_one_with_a_planted_bug() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", mutants.MUTANTS, ids=lambda mutant: mutant.name)
-def test_a_planted_bug_is_found(mutant: "mutants.Mutant") -> None:
+def test_a_planted_bug_is_found(mutant: mutants.Mutant) -> None:
     seeds = [
         *RECORDED[mutant.name],
         *range(mutant.step, OTHERS[mutant.simulation] * mutant.step + 1, mutant.step),

@@ -67,7 +67,7 @@ class Canned:
         self.hash_seed = hash_seed
         self.answers = {run_batch: Batch(len(digests), digests=digests), run_logged: lines}
 
-    def submit(self, function: Callable[..., object], *_: object, **__: object) -> "Future[object]":
+    def submit(self, function: Callable[..., object], *_: object, **__: object) -> Future[object]:
         done: Future[object] = Future()
         done.set_result(self.answers[function])
         return done

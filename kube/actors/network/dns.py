@@ -7,7 +7,7 @@ DNS queries are answered directly, without going through the actor's mailbox.
 from collections.abc import Callable, Sequence
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 
@@ -27,9 +27,8 @@ from kube.dns.server import Address, DnsServer, Listen
 from kube.dns.service import publish_dns_service
 from kube.dns.zone import Zone
 from kube.kubelet.containers.network import parse_resolv_conf
-
-if TYPE_CHECKING:
-    from kube.dns.responder import DnsQueryResponder
+lazy from kube.dns.forwarder import UpstreamDnsForwarder
+lazy from kube.dns.responder import DnsQueryResponder
 
 NAME: Final = "cluster-dns"
 _SERVICE_WRITE_WAIT_SECONDS: Final = 1.0
@@ -116,11 +115,8 @@ class ClusterDns(Actor[Any]):
         return await self._responder.respond(wire, by_tcp=by_tcp)
 
     @cached_property
-    def _responder(self) -> "DnsQueryResponder":
+    def _responder(self) -> DnsQueryResponder:
         """The query responder. It is created lazily, because importing dnspython takes 3 MB."""
-        from kube.dns.forwarder import UpstreamDnsForwarder  # noqa: PLC0415  # lazy import: imports dnspython
-        from kube.dns.responder import DnsQueryResponder  # noqa: PLC0415  # lazy import: imports dnspython
-
         context = self.context
         forwarder = UpstreamDnsForwarder(self._settings.upstreams, context.clock)
         return DnsQueryResponder(

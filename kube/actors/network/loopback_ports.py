@@ -9,7 +9,7 @@ import re
 import socket
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
@@ -21,16 +21,16 @@ from kube.proxy.endpoints import Address
 from kube.proxy.userspace.balancer import Frontend
 from kube.proxy.userspace.tcp import TcpListener
 from kube.proxy.userspace.udp import UdpListener
-
-if TYPE_CHECKING:
-    from kube.cri.node_runtime import NodeRuntime
+lazy from kube.cri.node_runtime import NodeRuntime
 
 _PORT_MAPPING_PATTERN: Final = re.compile(r"([0-9]{1,5}):(?:([a-z0-9.-]+):)?([0-9]{1,5})(?:/(tcp|udp))?")
 _MAX_PORT: Final = 65535
-_ERRNO_MESSAGES: Final = {
-    errno.EADDRINUSE: "the port is in use",
-    errno.EACCES: "only root may open this port, unless the sysctl net.ipv4.ip_unprivileged_port_start is lowered",
-}
+_ERRNO_MESSAGES: Final = frozendict(
+    {
+        errno.EADDRINUSE: "the port is in use",
+        errno.EACCES: "only root may open this port, unless the sysctl net.ipv4.ip_unprivileged_port_start is lowered",
+    }
+)
 
 
 class ProtocolPort(NamedTuple):
@@ -83,7 +83,7 @@ def parse_published_node_ports(texts: Iterable[str]) -> dict[NodePort, int]:
 class RealNodeNetworkAccess:
     """Opens sockets inside the network of the real (not simulated) nodes."""
 
-    def __init__(self, running: Callable[[], Sequence["NodeRuntime"]]) -> None:
+    def __init__(self, running: Callable[[], Sequence[NodeRuntime]]) -> None:
         self._running = running
         """Returns the running nodes."""
 

@@ -63,13 +63,13 @@ from kube.proxy.endpoints import Address
 from kube.proxy.modes import select_proxier_factory
 from kube.proxy.proxy_health import ProxyHealthServer
 from kube.proxy.settings import PRIMARY_ADDRESSES_KEYWORD
+lazy from kube.cri.programs.rules import ImageRule
+lazy from kube.cri.programs.runner import HostProgramRunner
+lazy from kube.cri.registries import RegistrySettings
 
 if TYPE_CHECKING:
     from kube.cri.machine import NodeLinuxNamespaces
     from kube.cri.oci.runtime import OciRuntime
-    from kube.cri.programs.rules import ImageRule
-    from kube.cri.programs.runner import HostProgramRunner
-    from kube.cri.registries import RegistrySettings
 
 _NETWORK_POLICY_TIMEOUT_SECONDS: Final = 30.0
 _NFT_LOAD_SCRIPT: Final = """
@@ -96,10 +96,10 @@ class ContainerNodeFactory:
         system: ActorSystem,
         images: Path,
         folder: Path | None = None,
-        programs: "HostProgramRunner | None" = None,
+        programs: HostProgramRunner | None = None,
         *,
-        registries: "RegistrySettings | None" = None,
-        host_images: "tuple[ImageRule, ...]" = (),
+        registries: RegistrySettings | None = None,
+        host_images: tuple[ImageRule, ...] = (),
         network: ClusterNetwork,
         proxy: Transport | None,
         make_api: Callable[[], KubeletApi],
@@ -202,7 +202,7 @@ class ContainerNodeFactory:
         return number
 
     def _ensure_provisioned_volumes(
-        self, router: "NodeLinuxNamespaces", transport: Transport
+        self, router: NodeLinuxNamespaces, transport: Transport
     ) -> ProvisionedVolumes:
         if self._volumes is None:
             volumes = self._volumes = ProvisionedVolumes(

@@ -117,21 +117,21 @@ class NodeFailureInjector:
                 own = rng.fork(f"failure {number} of {name}")
                 self._schedule_next_failure(_NodeFailureSchedule(node, plan, now, plan.times(own), own))
 
-    def _schedule_next_failure(self, course: "_NodeFailureSchedule") -> None:
+    def _schedule_next_failure(self, course: _NodeFailureSchedule) -> None:
         found = next(course.times, None)
         if found is not None:
             begin, end = (course.start + each for each in found)
             wait = begin - self._system.clock.monotonic()
             self._system.timers.call_later(wait, self._start_failure, course, end)
 
-    def _start_failure(self, course: "_NodeFailureSchedule", end: float) -> None:
+    def _start_failure(self, course: _NodeFailureSchedule, end: float) -> None:
         name = course.node.config.node_name
         if not self._tasks.closed and self._nodes.get(name) is course.node:
             self._tasks.start(
                 self._inject_failure_and_reschedule(course, end), name=f"{course.plan.kind} of {name}"
             )
 
-    async def _inject_failure_and_reschedule(self, course: "_NodeFailureSchedule", end: float) -> None:
+    async def _inject_failure_and_reschedule(self, course: _NodeFailureSchedule, end: float) -> None:
         """Makes the node fail until the monotonic time ``end``, and then schedules its next failure."""
         name, kind, clock = course.node.config.node_name, course.plan.kind, self._system.clock
         await self.begin_failure(name, kind, draw_if_distribution(course.plan.delay, course.chance))

@@ -5,7 +5,7 @@ and over HTTP, and with any container runtime (``kube.cri.interface``).
 """
 
 from collections.abc import Callable, Coroutine, Iterable
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import Any, Final, cast
 
 from kube.actors.informer import InformerFeed, ListWatchResultMessage, ListWatchScope
 from kube.actors.runtime.actor import Actor
@@ -19,7 +19,6 @@ from kube.base.backoff import Backoff
 from kube.base.chance import SeededRandom
 from kube.base.concurrency.timers import Timer, TimerScheduler
 from kube.base.logging import Logger, Routine
-from kube.base.on_demand import LazyModule
 from kube.base.running_test import POD_LISTENERS
 from kube.base.unpatched import asyncio
 from kube.client.cache.reflector import Reflector
@@ -35,12 +34,8 @@ from kube.kubelet.pods import comparer
 from kube.kubelet.pods.status_manager import StatusManager
 from kube.kubelet.pods.table import PodWorkerTable
 from kube.kubelet.pods.worker import PodWorker
-
-if TYPE_CHECKING:
-    from kube.actors.node import traced_pods
-    from kube.kubelet.pods.static_pods import StaticPodManager
-else:
-    traced_pods = LazyModule("kube.actors.node.traced_pods")
+lazy from kube.actors.node import traced_pods
+lazy from kube.kubelet.pods.static_pods import StaticPodManager
 
 _POD_CIDR_WAIT_SECONDS: Final = 1.0
 """How long the control plane gets to allocate a pod CIDR to a node that can do without."""
@@ -242,10 +237,8 @@ class Kubelet(Actor[ListWatchResultMessage | CompareState | WaitRegistered]):
 
     # Static pods
 
-    def _ensure_static_pod_manager(self) -> "StaticPodManager":
+    def _ensure_static_pod_manager(self) -> StaticPodManager:
         if self._static is None:
-            from kube.kubelet.pods.static_pods import StaticPodManager  # noqa: PLC0415  # lazy import: most nodes have no static pods
-
             self._static = StaticPodManager(self._state, self._client, self)
         return self._static
 
@@ -294,7 +287,7 @@ class Kubelet(Actor[ListWatchResultMessage | CompareState | WaitRegistered]):
     def is_stopping(self) -> bool:
         return self.context.tasks.closed
 
-    def start(self, work: Coroutine[Any, Any, None], name: str) -> "asyncio.Task[None]":
+    def start(self, work: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
         return self.context.tasks.start(work, name=name)
 
     def call_later(self, seconds: float, call: Callable[[], object]) -> Timer:

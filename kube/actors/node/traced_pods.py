@@ -12,12 +12,14 @@ from kube.kubelet.pods.status_manager import StatusManager
 from kube.kubelet.pods.worker import PodWorker, PodWorkerLifecycleStage
 
 SERVICE: Final = "kubelet"
-_SPAN_NAMES: Final = {
-    PodWorkerLifecycleStage.ADMISSION: "syncPod",
-    PodWorkerLifecycleStage.SYNC: "syncPod",
-    PodWorkerLifecycleStage.TERMINATING: "syncTerminatingPod",
-    PodWorkerLifecycleStage.TERMINATED: "syncTerminatedPod",
-}
+_SPAN_NAMES: Final = frozendict(
+    {
+        PodWorkerLifecycleStage.ADMISSION: "syncPod",
+        PodWorkerLifecycleStage.SYNC: "syncPod",
+        PodWorkerLifecycleStage.TERMINATING: "syncTerminatingPod",
+        PodWorkerLifecycleStage.TERMINATED: "syncTerminatedPod",
+    }
+)
 _UNTRACED_METHODS: Final = frozenset({"pod_status", "status", "list_pod_sandboxes", "image_status"})
 """The read-only CRI methods that are not traced. Every pod sync calls them, so their spans would be noise."""
 

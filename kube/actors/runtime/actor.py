@@ -1,15 +1,11 @@
 """The base class of actors."""
 
-from typing import TypeVar
-
 from kube.actors.runtime.behavior import Behavior
 from kube.actors.runtime.cell import ActorCell
 from kube.actors.runtime.context import Context
 
-M = TypeVar("M")
 
-
-class Actor(Behavior[M]):
+class Actor[M](Behavior[M]):
     """An object that handles one message at a time. Subclass it, implement `receive` or `receive_batch`, and
     `spawn` it with a factory, which is called for each restart.
 

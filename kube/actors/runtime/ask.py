@@ -45,7 +45,7 @@ class Reply[R]:
 
     __slots__ = ("asker", "deadline", "deferred", "future", "is_queued")
 
-    def __init__(self, future: "asyncio.Future[R] | None" = None) -> None:
+    def __init__(self, future: asyncio.Future[R] | None = None) -> None:
         self.future = future
         """The future that the caller of `ask` awaits, or None if the message was sent with `tell`."""
         self.asker: Any = None

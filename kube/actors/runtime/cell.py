@@ -6,7 +6,7 @@ An `ActorCell` is one actor across its restarts, and a `Supervisor` holds the ce
 from collections.abc import Callable, Container, Coroutine, Iterator
 from contextvars import copy_context
 from copy import copy
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from kube.actors.runtime.ask import Reply
 from kube.actors.runtime.behavior import Behavior, check_actor_settings, require_setting
@@ -27,8 +27,6 @@ from kube.base.errors import format_failure
 from kube.base.logging import USER, Checked, Logger, get_logger
 from kube.base.unpatched import asyncio
 
-C = TypeVar("C")
-
 _MAX_CRASH_TIMES: Final = 100
 
 
@@ -38,7 +36,7 @@ class ActorSystemServices(InstanceServices, Protocol):
     jitter: SeededRandom
     hooks: TaskOwner
 
-    def on_actor_stopped(self, cell: "ActorCell") -> None: ...
+    def on_actor_stopped(self, cell: ActorCell) -> None: ...
 
 
 class ActorCell:
@@ -46,7 +44,7 @@ class ActorCell:
 
     def __init__(
         self,
-        supervisor: "Supervisor",
+        supervisor: Supervisor,
         child: Child,
         factory: Callable[[], Behavior[Any]],
         mailbox: MailboxSpec | None,
@@ -108,7 +106,7 @@ class ActorCell:
             info.requests = instance.count_requests()
         return info
 
-    def get_or_create_children(self) -> "Supervisor":
+    def get_or_create_children(self) -> Supervisor:
         if self.children is None:
             plan = require_setting(self.actor, "supervision", Supervision)
             self.children = Supervisor(
@@ -116,7 +114,7 @@ class ActorCell:
             )
         return self.children
 
-    def start_task(self, work: Coroutine[Any, Any, None], name: str) -> "asyncio.Task[None]":
+    def start_task(self, work: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
         return self.system.hooks.start(work, name=f"{self.path[1:]}/{name}")
 
     def _create_actor(self) -> Behavior[Any]:
@@ -268,7 +266,7 @@ class Supervisor:
         for cell, instruction in zip(cells, instructions, strict=True):
             cell.execute(instruction)
 
-    def spawn(
+    def spawn[C](
         self,
         factory: Callable[[], Behavior[C]],
         *,
@@ -281,7 +279,7 @@ class Supervisor:
         cell.start_nowait()
         return cell.ref
 
-    async def start(
+    async def start[C](
         self,
         factory: Callable[[], Behavior[C]],
         *,

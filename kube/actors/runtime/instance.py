@@ -4,7 +4,7 @@ import math
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextvars import copy_context
 from functools import partial
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from kube.actors.runtime.behavior import Behavior
 from kube.actors.runtime.deadlocks import ACTOR, HANDLING
@@ -26,8 +26,6 @@ from kube.base.concurrency.timers import TimerScheduler
 from kube.base.durations import to_seconds
 from kube.base.logging import USER, get_logger
 from kube.base.unpatched import asyncio
-
-T = TypeVar("T")
 
 _CLEANUP_ITERATIONS: Final = 100
 """On a lagging loop, the time runs out during a cleanup of many short steps, such as releasing a Lease."""
@@ -53,7 +51,7 @@ class _BackgroundTasks(TaskOwner):
 
     __slots__ = ()
 
-    def start(self, coro: Coroutine[Any, Any, T], *, name: str) -> asyncio.Task[T]:
+    def start[T](self, coro: Coroutine[Any, Any, T], *, name: str) -> asyncio.Task[T]:
         token = ACTOR.set(None)
         try:
             return super().start(coro, name=name)
@@ -131,10 +129,10 @@ class ActorInstance:
         self._cell.mailbox.handling = None
 
     @property
-    def running_hook(self) -> "asyncio.Task[None] | None":
+    def running_hook(self) -> asyncio.Task[None] | None:
         return self._hook
 
-    def _take_hook(self) -> "asyncio.Task[None] | None":
+    def _take_hook(self) -> asyncio.Task[None] | None:
         task, self._hook = self._hook, None
         return task
 
@@ -145,7 +143,7 @@ class ActorInstance:
         on_success: Callable[[], None],
         on_error: Callable[[BaseException], None],
     ) -> None:
-        def report_result(task: "asyncio.Task[None]") -> None:
+        def report_result(task: asyncio.Task[None]) -> None:
             if task.cancelled():
                 if task is self._hook:  # otherwise the shutdown has cancelled it
                     on_error(ActorStoppedError(self._path))
@@ -176,7 +174,7 @@ class ActorInstance:
 
     def _finish_or_cancel(
         self,
-        task: "asyncio.Task[None] | None",
+        task: asyncio.Task[None] | None,
         part: str,
         seconds: float,
         cleanup_seconds: float,
@@ -200,14 +198,14 @@ class ActorInstance:
             write = log.warning if is_host_code(self.actor) else log.info
             write("actor ends, and was cut short", cancelled=part)
 
-    def _cancel(self, tasks: "list[asyncio.Task[Any]]", name: str, seconds: float) -> Iterator[Wait]:
+    def _cancel(self, tasks: list[asyncio.Task[Any]], name: str, seconds: float) -> Iterator[Wait]:
         """Cancels tasks, newest first. Those that outlast ``seconds`` are aborted, and reported as ``name``."""
         for task in reversed(tasks):
             task.cancel(f"{self._path} closes")
         if tasks:
             yield partial(self._wait_or_abort, tasks, name, seconds)
 
-    async def _wait_or_abort(self, tasks: "list[asyncio.Task[Any]]", name: str, seconds: float) -> None:
+    async def _wait_or_abort(self, tasks: list[asyncio.Task[Any]], name: str, seconds: float) -> None:
         await self._wait(list(tasks), max(seconds, 0) + _GRACE_SECONDS)
         for _ in range(_CLEANUP_ITERATIONS):
             if all(task.done() for task in tasks):
@@ -216,7 +214,7 @@ class ActorInstance:
         self._system.left_over.append(name)
         await abort_tasks([task for task in tasks if not task.done()])
 
-    async def _wait(self, futures: "list[asyncio.Future[Any]]", seconds: float) -> None:
+    async def _wait(self, futures: list[asyncio.Future[Any]], seconds: float) -> None:
         """Waits for the futures for at most ``seconds``, and not beyond the system's deadline."""
         pending = [each for each in futures if not each.done()]
         if not pending:

@@ -69,7 +69,7 @@ class Child:
     has_caused_restart: bool = False
     """Whether the next restart counts against the limit. That of a failed child's sibling does not."""
     restart_times: list[float] = field(default_factory=list)
-    recovery: "_Recovery | None" = None
+    recovery: _Recovery | None = None
 
     @property
     def is_active(self) -> bool:

@@ -1,7 +1,7 @@
 """Actor references, which other code uses to send messages to an actor."""
 
 from collections.abc import Callable
-from typing import Any, Final, TypeVar, overload
+from typing import Any, Final, overload
 
 from kube.actors.runtime.ask import Reply, Request, Ticket
 from kube.actors.runtime.deadlocks import HANDLING, add_wait, find_blocked_actor, remove_wait, waiting_for
@@ -11,8 +11,6 @@ from kube.actors.runtime.timeouts import check_seconds
 from kube.base.concurrency.tasks import wait_for_task
 from kube.base.durations import Span
 from kube.base.unpatched import asyncio
-
-R = TypeVar("R")
 
 LOOP_STALL_SECONDS: Final = 1.0
 """If a timer fires this many seconds late, the event loop is considered to have been blocked."""
@@ -25,7 +23,7 @@ class Ref[M]:
 
     __slots__ = ("_mailbox", "_stopped", "path", "tell")
 
-    def __init__(self, mailbox: Mailbox, stopped: "asyncio.Future[None]") -> None:
+    def __init__(self, mailbox: Mailbox, stopped: asyncio.Future[None]) -> None:
         self._mailbox = mailbox
         self._stopped = stopped
         self.path = mailbox.path
@@ -60,7 +58,7 @@ class Ref[M]:
         return True
 
     @overload
-    async def ask(self, message: Request[R], *, timeout: Span) -> R: ...  # noqa: ASYNC109  # the timeout is part of the ask pattern
+    async def ask[R](self, message: Request[R], *, timeout: Span) -> R: ...  # noqa: ASYNC109  # the timeout is part of the ask pattern
 
     @overload
     async def ask(self, message: M, *, timeout: Span) -> Any: ...  # noqa: ASYNC109  # the timeout is part of the ask pattern
@@ -111,14 +109,14 @@ def get_mailbox(ref: Ref[Any]) -> Mailbox:
     return ref._mailbox  # noqa: SLF001  # hidden only from users
 
 
-def get_stopped_future(ref: object) -> "asyncio.Future[None]":
+def get_stopped_future(ref: object) -> asyncio.Future[None]:
     """Returns the future that is done once the actor has stopped. Raises TypeError for anything but a `Ref`."""
     if not isinstance(ref, Ref):
         raise TypeError(f"pass the Ref that spawn, start or lookup returns, not {type(ref).__name__}")
     return ref._stopped  # noqa: SLF001  # hidden only from users
 
 
-def watch_stop(ref: Ref[Any]) -> "asyncio.Future[None]":
+def watch_stop(ref: Ref[Any]) -> asyncio.Future[None]:
     """Like `get_stopped_future`, but for one waiter, which must remove it from `Mailbox.stop_waiters` later.
 
     Removing a callback from the shared future would take time for each other waiter.

@@ -20,7 +20,7 @@ class Shutdown:
         self,
         steps: Iterator[Wait],
         variables: Variables,
-        start_task: "Callable[[Coroutine[Any, Any, None], str], asyncio.Task[None]]",
+        start_task: Callable[[Coroutine[Any, Any, None], str], asyncio.Task[None]],
         on_done: Callable[[BaseException | None], None],
     ) -> None:
         self._steps = steps
@@ -58,7 +58,7 @@ class Shutdown:
             await self._wait()
             self._advance()
 
-    def _on_task_done(self, task: "asyncio.Task[None]") -> None:
+    def _on_task_done(self, task: asyncio.Task[None]) -> None:
         """A program may cancel all tasks of its loop. If it does so twice, the loop is probably closing."""
         if self._wait is None:
             return

@@ -12,7 +12,7 @@ to an extender holds up the following pods. After a restart, all unbound pods ar
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from socket import gethostname
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 
@@ -53,10 +53,8 @@ from kube.scheduler.plugins.registry import IN_TREE_PLUGINS
 from kube.scheduler.queue.queued_pod import SubQueueName
 from kube.scheduler.queue.scheduling_queue import INITIAL_BACKOFF, MAX_BACKOFF
 from kube.scheduler.scheduler import Scheduler
-
-if TYPE_CHECKING:
-    from kube.actors.scheduler.extender_client import ExtenderClient
-    from kube.scheduler.extenders import Extender, SchedulerExtenderClients
+lazy from kube.actors.scheduler.extender_client import ExtenderClient
+lazy from kube.scheduler.extenders import Extender, SchedulerExtenderClients
 
 MIN_DECISION_MICROSECONDS: Final = 8
 """The minimum CPU time charged to the scheduler's time slice for one scheduling decision."""
@@ -110,7 +108,7 @@ class SchedulerActor(Actor[Message]):
         *,
         profiles: Sequence[Profile] = (Profile(),),
         registry: Mapping[str, PluginFactory] = IN_TREE_PLUGINS,
-        extenders: "Sequence[Extender]" = (),
+        extenders: Sequence[Extender] = (),
         backoff: tuple[float, float] = (INITIAL_BACKOFF, MAX_BACKOFF),
         resources: ResourceTable | None = None,
         detector: MutationDetector | None = None,
@@ -194,10 +192,7 @@ class SchedulerActor(Actor[Message]):
         self._watch_kind(Node)  # watch nodes first, so that the first pods can be scheduled
         self._watch_kind(Pod)
 
-    def _create_extenders(self) -> "SchedulerExtenderClients":
-        from kube.actors.scheduler.extender_client import ExtenderClient  # noqa: PLC0415  # lazy import: few schedulers have extenders
-        from kube.scheduler.extenders import SchedulerExtenderClients  # noqa: PLC0415  # lazy import: few schedulers have extenders
-
+    def _create_extenders(self) -> SchedulerExtenderClients:
         self._extender_client = ExtenderClient(self._extenders)
         return SchedulerExtenderClients(self._extenders, self._extender_client.send)
 

@@ -117,7 +117,7 @@ class _SortKey:
     def __eq__(self, other: object) -> bool:
         return isinstance(other, _SortKey) and self.key == other.key
 
-    def __lt__(self, other: "_SortKey") -> bool:
+    def __lt__(self, other: _SortKey) -> bool:
         try:
             return bool(self.key < other.key)
         except TypeError as error:
@@ -184,17 +184,21 @@ def _to_events(result: Any) -> tuple[ClusterEventWithHint, ...]:
     return events
 
 
-_RESULTS: Final[Mapping[str, tuple[Callable[[Any], Any], str]]] = {
-    **dict.fromkeys(
-        ("pre_enqueue", "filter", "pre_score", "reserve", "pre_bind", "bind"),
-        (_to_status, 'SUCCESS or unschedulable("the reason")'),
-    ),
-    **dict.fromkeys(("filter_all", "score_all"), (_to_array, "None or an array with a number for each node")),
-    "events_to_register": (_to_events, "a list of ClusterEventWithHint"),
-    "permit": (_to_permit, "a Status and a timeout in seconds"),
-    "post_filter": (_to_nomination, "a node's name or None, and a Status"),
-    "pre_filter": (_to_candidates, "a set of node names or None, and a Status"),
-    "score": (_to_score, "a number"),
-    "sort_key": (_to_sort_key, "a value that can be sorted"),
-}
+_RESULTS: Final[Mapping[str, tuple[Callable[[Any], Any], str]]] = frozendict(
+    {
+        **dict.fromkeys(
+            ("pre_enqueue", "filter", "pre_score", "reserve", "pre_bind", "bind"),
+            (_to_status, 'SUCCESS or unschedulable("the reason")'),
+        ),
+        **dict.fromkeys(
+            ("filter_all", "score_all"), (_to_array, "None or an array with a number for each node")
+        ),
+        "events_to_register": (_to_events, "a list of ClusterEventWithHint"),
+        "permit": (_to_permit, "a Status and a timeout in seconds"),
+        "post_filter": (_to_nomination, "a node's name or None, and a Status"),
+        "pre_filter": (_to_candidates, "a set of node names or None, and a Status"),
+        "score": (_to_score, "a number"),
+        "sort_key": (_to_sort_key, "a value that can be sorted"),
+    }
+)
 """For each method, a function that normalizes its result or raises, and a description of a valid result."""

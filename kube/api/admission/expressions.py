@@ -4,7 +4,6 @@ Source of the semantics: k8s.io/apiserver/pkg/admission/plugin/cel; KEP-3488, KE
 """
 
 from collections.abc import Mapping, Sequence
-from types import MappingProxyType
 from typing import Final
 
 from msgspec import Struct
@@ -51,7 +50,7 @@ class AdmissionCelCompiler:
         *,
         params: bool,
         composed: bool = False,
-        known: Mapping[str, Type] = MappingProxyType({}),
+        known: Mapping[str, Type] = frozendict(),
         without: tuple[str, ...] = (),
     ) -> None:
         self._without = without

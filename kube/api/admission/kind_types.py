@@ -28,21 +28,23 @@ from kube.cel.types import (
     map_of,
 )
 
-_SCALARS: Final[Mapping[str, Type | None]] = {
-    "string": STRING,
-    "bool": BOOL,
-    "int": INT,
-    "int32": INT,
-    "int64": INT,
-    "float64": DOUBLE,
-    "byte": BYTES,
-    "Duration": STRING,
-    "IntOrString": DYN,
-    "Time": TIMESTAMP,
-    "MicroTime": TIMESTAMP,
-    "Quantity": None,  # no CEL type, as upstream; also for maps and lists of quantities
-    "interface": None,
-}
+_SCALARS: Final[Mapping[str, Type | None]] = frozendict(
+    {
+        "string": STRING,
+        "bool": BOOL,
+        "int": INT,
+        "int32": INT,
+        "int64": INT,
+        "float64": DOUBLE,
+        "byte": BYTES,
+        "Duration": STRING,
+        "IntOrString": DYN,
+        "Time": TIMESTAMP,
+        "MicroTime": TIMESTAMP,
+        "Quantity": None,  # no CEL type, as upstream; also for maps and lists of quantities
+        "interface": None,
+    }
+)
 
 
 class _LazyStructFields(Mapping[str, CelField]):

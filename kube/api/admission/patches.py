@@ -44,10 +44,12 @@ _JSON_PATCH_OPERATION_TYPE: Final = Type(
         "value": CelField(DYN, "value"),
     },
 )
-PATCH_RESULT_TYPES: Final = {
-    "ApplyConfiguration": Type(Kind.OBJECT, "Object", fields=_DynFieldMapping()),
-    "JSONPatch": list_of(_JSON_PATCH_OPERATION_TYPE),
-}
+PATCH_RESULT_TYPES: Final = frozendict(
+    {
+        "ApplyConfiguration": Type(Kind.OBJECT, "Object", fields=_DynFieldMapping()),
+        "JSONPatch": list_of(_JSON_PATCH_OPERATION_TYPE),
+    }
+)
 """The type of a mutation's expression, by its patchType."""
 
 

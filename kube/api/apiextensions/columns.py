@@ -52,13 +52,15 @@ def _format_age_cell(value: JsonTree, now: float) -> str | None:
         return "<invalid>"
 
 
-_CELL_CONVERTERS: Final[Mapping[str, Callable[[JsonTree, float], Any]]] = {
-    "boolean": _to_boolean_cell,
-    "date": _format_age_cell,
-    "integer": _make_number_converter(int),
-    "number": _make_number_converter(float),
-    "string": _format_string_cell,
-}
+_CELL_CONVERTERS: Final[Mapping[str, Callable[[JsonTree, float], Any]]] = frozendict(
+    {
+        "boolean": _to_boolean_cell,
+        "date": _format_age_cell,
+        "integer": _make_number_converter(int),
+        "number": _make_number_converter(float),
+        "string": _format_string_cell,
+    }
+)
 """Maps each column type to a function that converts a JSON value and the current Unix time to a table cell."""
 
 

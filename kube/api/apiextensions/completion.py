@@ -15,7 +15,7 @@ from kube.apimachinery.json.body_limits import MAX_BYTES
 from kube.apimachinery.json.text import JsonTree
 from kube.base.concurrency.cost import charge_loop_work_budget
 
-_ABSENT: Final = object()
+_ABSENT: Final = sentinel("_ABSENT")
 _JSON_CONTAINER_TYPES: Final = (dict, list)
 _OVERHEAD_BYTES_PER_DEFAULT: Final = 8
 """Added to the size of each applied default, so that many tiny defaults also reach the size limit."""

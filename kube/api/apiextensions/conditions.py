@@ -22,6 +22,7 @@ from kube.apimachinery.field import aggregate_error_messages
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.accessor import find_condition, has_condition, set_condition
 from kube.apimachinery.time import time_from_unix_seconds
+lazy from kube.api.apiextensions.structural import validate_structural
 
 NAMES_ACCEPTED: Final = "NamesAccepted"
 ESTABLISHED: Final = "Established"
@@ -148,8 +149,6 @@ def update_non_structural_condition(
     field = Field().child("spec")
     if crd.spec.preserve_unknown_fields:
         field.child("preserveUnknownFields").report_invalid(True, "must be false")
-    from kube.api.apiextensions.structural import validate_structural  # noqa: PLC0415  # lazy import: only needed for CRDs
-
     for at, version in field.child("versions").iter_items(crd.spec.versions):
         if version.schema is not None and version.schema.open_api_v3_schema is not None:
             validate_structural(version.schema.open_api_v3_schema, at.child("schema", "openAPIV3Schema"))

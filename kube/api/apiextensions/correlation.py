@@ -63,7 +63,7 @@ class OldNewValuePair:
         self.old = old
         self.schema = schema
 
-    def field(self, name: str) -> "OldNewValuePair | None":
+    def field(self, name: str) -> OldNewValuePair | None:
         """Returns the old and new values of a field or map entry. Returns None if either value is missing, or
         if the schema does not declare the field.
         """
@@ -73,7 +73,7 @@ class OldNewValuePair:
         schema = self.schema.child(name)
         return None if schema is None else OldNewValuePair(new[name], old[name], schema)
 
-    def element(self, index: int) -> "OldNewValuePair | None":
+    def element(self, index: int) -> OldNewValuePair | None:
         """Returns the new and old values of a list item. Returns None if the old list has no item with the
         same key, or if the list is not of type map.
         """

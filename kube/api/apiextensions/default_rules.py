@@ -15,6 +15,7 @@ from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.api.validation_base.field import Field
 from kube.apimachinery.field import FieldError, Path, aggregate_error_messages, invalid
 from kube.apimachinery.meta.struct import NO_RAW
+lazy from kube.api.apiextensions.rule_evaluation import RuleValidator
 
 _PLACEHOLDER_TYPE_META: Final = {"apiVersion": "validation/v1", "kind": "Validation"}
 
@@ -82,8 +83,6 @@ def _cel_rule_errors_for_default(schema: StructuralSchema, field: Field) -> Iter
     """Returns the CEL rule errors for a default value. The value is checked both as an unchanged update and
     as a newly created value.
     """
-    from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # lazy import: importing CEL takes 100 ms
-
     place, value = Field(field.name, field.parent), schema.declared_default
     if rules := RuleValidator.from_schema(schema.source, is_root=schema.is_embedded):
         rules.validate(value, value, place)

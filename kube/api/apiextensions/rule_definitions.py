@@ -3,8 +3,6 @@
 Semantics: validation.go and cel_validation.go in apiextensions-apiserver's pkg/apis/apiextensions/validation.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import re
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 Semantics: validation.go in apiextensions-apiserver's pkg/apiserver/schema/cel.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass

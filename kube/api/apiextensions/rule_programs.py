@@ -3,8 +3,6 @@
 Semantics: compilation.go in apiextensions-apiserver's pkg/apiserver/schema/cel.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Final

@@ -13,15 +13,17 @@ from kube.apimachinery.gofmt import format_value
 from kube.apimachinery.json.text import JsonTree
 
 _MAX_REPLICAS: Final = 2**31 - 1
-_GO_TYPES: Final = {
-    bool: "bool",
-    dict: "map[string]interface {}",
-    float: "float64",
-    int: "int64",
-    list: "[]interface {}",
-    str: "string",
-    type(None): "<nil>",
-}
+_GO_TYPES: Final = frozendict(
+    {
+        bool: "bool",
+        dict: "map[string]interface {}",
+        float: "float64",
+        int: "int64",
+        list: "[]interface {}",
+        str: "string",
+        type(None): "<nil>",
+    }
+)
 
 
 def find_scale_field_errors(

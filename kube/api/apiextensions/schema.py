@@ -18,7 +18,7 @@ from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.meta.struct import NO_RAW
 from kube.apimachinery.regexp import Regexp, RegexpError, compile_regexp
 
-_NUMBER_FORMATS: Final = {"integer": ("int32", "int64"), "number": ("float", "double")}
+_NUMBER_FORMATS: Final = frozendict({"integer": ("int32", "int64"), "number": ("float", "double")})
 
 
 class StructuralSchema:
@@ -43,26 +43,26 @@ class StructuralSchema:
         """Whether the schema sets additionalProperties, so that fields may have any name."""
 
     @cached_property
-    def fields(self) -> Mapping[str, "StructuralSchema"]:
+    def fields(self) -> Mapping[str, StructuralSchema]:
         typed = COMMON_FIELDS if self.is_embedded else ()
         return {
             name: type(self)(declared, is_in_metadata=self.is_in_metadata or name in typed)
             for name, declared in self.source.properties.items()
         }
 
-    def child(self, name: str) -> "StructuralSchema | None":
+    def child(self, name: str) -> StructuralSchema | None:
         """Returns the schema of a field or map entry, or None if the schema does not declare it."""
         return self.fields.get(name) or self.additional_properties_schema
 
     @cached_property
-    def additional_properties_schema(self) -> "StructuralSchema | None":
+    def additional_properties_schema(self) -> StructuralSchema | None:
         return self._wrap_subschema(self.source.additional_properties)
 
     @cached_property
-    def items(self) -> "StructuralSchema | None":
+    def items(self) -> StructuralSchema | None:
         return self._wrap_subschema(self.source.items)
 
-    def _wrap_subschema(self, part: object) -> "StructuralSchema | None":
+    def _wrap_subschema(self, part: object) -> StructuralSchema | None:
         if not isinstance(part, JSONSchemaProps):
             return None
         return type(self)(part, is_in_metadata=self.is_in_metadata)
@@ -100,19 +100,19 @@ class StructuralSchema:
         return not (self.is_embedded or self.is_in_metadata or _allows_undeclared_fields(self.source))
 
     @cached_property
-    def all_of(self) -> tuple["StructuralSchema", ...]:
+    def all_of(self) -> tuple[StructuralSchema, ...]:
         return tuple(map(StructuralSchema, self.source.all_of))
 
     @cached_property
-    def any_of(self) -> tuple["StructuralSchema", ...]:
+    def any_of(self) -> tuple[StructuralSchema, ...]:
         return tuple(map(StructuralSchema, self.source.any_of))
 
     @cached_property
-    def one_of(self) -> tuple["StructuralSchema", ...]:
+    def one_of(self) -> tuple[StructuralSchema, ...]:
         return tuple(map(StructuralSchema, self.source.one_of))
 
     @cached_property
-    def not_schema(self) -> "StructuralSchema | None":
+    def not_schema(self) -> StructuralSchema | None:
         return None if self.source.not_ is None else StructuralSchema(self.source.not_)
 
     @cached_property

@@ -3,8 +3,6 @@
 Source of the semantics: apiextensions-apiserver's pkg/apis/apiextensions/validation (validation.go).
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -15,19 +13,22 @@ from kube.api.apiextensions.structural import validate_structural
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.api.validation_base.field import Field
 from kube.apimachinery.meta.struct import NO_RAW
+lazy from kube.api.apiextensions.rule_definitions import validate_rules
 
 _EMPTY: Final = JSONSchemaProps()
 _TYPES: Final = ("array", "boolean", "integer", "number", "object", "string")
 _LIST_TYPES: Final = ("atomic", "set", "map")
 _MAP_TYPES: Final = ("atomic", "granular")
-_UNSUPPORTED_KEYWORDS: Final = {
-    "id": "id",
-    "additional_items": "additionalItems",
-    "pattern_properties": "patternProperties",
-    "definitions": "definitions",
-    "dependencies": "dependencies",
-    "ref": "$ref",
-}
+_UNSUPPORTED_KEYWORDS: Final = frozendict(
+    {
+        "id": "id",
+        "additional_items": "additionalItems",
+        "pattern_properties": "patternProperties",
+        "definitions": "definitions",
+        "dependencies": "dependencies",
+        "ref": "$ref",
+    }
+)
 _GET_UNSUPPORTED_KEYWORDS: Final = attrgetter(*_UNSUPPORTED_KEYWORDS)
 _KEYWORDS_FORBIDDEN_AT_ROOT: Final = (
     "additional_items", "additional_properties", "all_of", "any_of", "default", "definitions", "dependencies", "enum",
@@ -70,8 +71,6 @@ def validate_schema(
     faulty: set[int] = set()
     _validate_subschema(schema, field, faulty, _ROOT_POSITION)
     if ruled := _find_schemas_with_rules(schema):
-        from kube.api.apiextensions.rule_definitions import validate_rules  # noqa: PLC0415  # lazy import: importing CEL takes 100 ms
-
         validate_rules(schema, field, ruled, faulty if is_typed else ruled)
     if not has_errors_since(start) and _uses_schema_keyword(schema):
         field.report_invalid("", "OpenAPIV3Schema 'schema' is not supported")

@@ -4,8 +4,6 @@ oneOf or not.
 Source of the semantics: apiextensions-apiserver's pkg/apiserver/schema (validation.go, complete.go).
 """
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 from msgspec.structs import replace
@@ -20,21 +18,25 @@ Level = Literal["root", "item", "field"]
 
 _EMPTY: Final = JSONSchemaProps()
 _INT_OR_STRING: Final = (JSONSchemaProps(type="integer"), JSONSchemaProps(type="string"))
-_MISSING_TYPE_MESSAGES: Final = {
-    "root": "must not be empty at the root",
-    "item": "must not be empty for specified array items",
-    "field": "must not be empty for specified object fields",
-}
-_FORBIDDEN_IN_COMBINATORS: Final = {
-    "empty": ("type", "title", "description", "x_kubernetes_list_map_keys", "x_kubernetes_validations"),
-    "undefined": ("additional_properties", "default", "x_kubernetes_list_type", "x_kubernetes_map_type"),
-    "false": (
-        "nullable",
-        "x_kubernetes_preserve_unknown_fields",
-        "x_kubernetes_embedded_resource",
-        "x_kubernetes_int_or_string",
-    ),
-}
+_MISSING_TYPE_MESSAGES: Final = frozendict(
+    {
+        "root": "must not be empty at the root",
+        "item": "must not be empty for specified array items",
+        "field": "must not be empty for specified object fields",
+    }
+)
+_FORBIDDEN_IN_COMBINATORS: Final = frozendict(
+    {
+        "empty": ("type", "title", "description", "x_kubernetes_list_map_keys", "x_kubernetes_validations"),
+        "undefined": ("additional_properties", "default", "x_kubernetes_list_type", "x_kubernetes_map_type"),
+        "false": (
+            "nullable",
+            "x_kubernetes_preserve_unknown_fields",
+            "x_kubernetes_embedded_resource",
+            "x_kubernetes_int_or_string",
+        ),
+    }
+)
 """The schema attributes that are forbidden inside ``allOf``, ``anyOf``, ``oneOf`` and ``not``, grouped by the
 word in "must be <word> to be structural".
 """

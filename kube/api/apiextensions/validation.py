@@ -22,15 +22,17 @@ _INT32: Final = range(-(2**31), 2**31)
 _INT64: Final = range(-(2**63), 2**63)
 _FLOAT32_OVERFLOW_THRESHOLD: Final = 2**128 - 2**103
 """The smallest number that rounds to infinity as a float32."""
-_JSON_TYPE_NAMES: Final[Mapping[type, str]] = {
-    str: "string",
-    bool: "boolean",
-    int: "integer",
-    float: "number",
-    list: "array",
-    dict: "object",
-}
-_FORMATS: Final = {"integer": "int64", "number": "float64"}
+_JSON_TYPE_NAMES: Final[Mapping[type, str]] = frozendict(
+    {
+        str: "string",
+        bool: "boolean",
+        int: "integer",
+        float: "number",
+        list: "array",
+        dict: "object",
+    }
+)
+_FORMATS: Final = frozendict({"integer": "int64", "number": "float64"})
 """The format that upstream's error messages use for each numeric type."""
 
 
@@ -62,11 +64,11 @@ class SchemaErrors(dict[str, field.FieldError]):
         """Adds an error that has no field path."""
         self.add("", message, "")
 
-    def merge(self, others: "SchemaErrors") -> None:
+    def merge(self, others: SchemaErrors) -> None:
         for key, error in others.items():
             self.setdefault(key, error)
 
-    def add_errors_of_best_alternative(self, failures: Iterable[tuple[int, "SchemaErrors"]]) -> int:
+    def add_errors_of_best_alternative(self, failures: Iterable[tuple[int, SchemaErrors]]) -> int:
         """Adds the errors of the anyOf or oneOf alternative that passed the most checks. Returns how many
         checks it passed.
         """

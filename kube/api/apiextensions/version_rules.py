@@ -5,8 +5,6 @@ upstream does. The behavior follows apiextensions-apiserver's pkg/apis/apiextens
 (validation.go) and v1/conversion.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Mapping, Sequence
 from typing import Any, Final
 
@@ -212,16 +210,20 @@ def _validate_deprecation(version: Version, field: Field) -> None:
         field.report_invalid(text, f"{detail} {at}")
 
 
-_VERSION_ATTRIBUTES: Final[Mapping[str, tuple[str, str, Callable[[Version, Field, Versions], Any]]]] = {
-    "schema": ("schema", "validation", _validate_schema),
-    "subresources": ("subresources", "subresources", _validate_subresources),
-    "additional_printer_columns": (
-        "additionalPrinterColumns",
-        "additionalPrinterColumns",
-        _validate_columns,
-    ),
-    "selectable_fields": ("selectableFields", "selectableFields", _validate_selectable_fields),
-}
+_VERSION_ATTRIBUTES: Final[Mapping[str, tuple[str, str, Callable[[Version, Field, Versions], Any]]]] = (
+    frozendict(
+        {
+            "schema": ("schema", "validation", _validate_schema),
+            "subresources": ("subresources", "subresources", _validate_subresources),
+            "additional_printer_columns": (
+                "additionalPrinterColumns",
+                "additionalPrinterColumns",
+                _validate_columns,
+            ),
+            "selectable_fields": ("selectableFields", "selectableFields", _validate_selectable_fields),
+        }
+    )
+)
 """Maps each attribute of a CRD version to (JSON name under ``spec.versions``, JSON name under ``spec``,
 validator).
 """

@@ -17,28 +17,30 @@ _RESOURCE: Final = {
     "targetAverageUtilization": "target.averageUtilization",
     "targetAverageValue": "target.averageValue",
 }
-_SPEC: Final[Mapping[str, Mapping[str, str]]] = {
-    "object": {
-        "target": "describedObject",
-        "metricName": "metric.name",
-        "selector": "metric.selector",
-        "targetValue": "target.value",
-        "averageValue": "target.averageValue",
-    },
-    "pods": {
-        "metricName": "metric.name",
-        "selector": "metric.selector",
-        "targetAverageValue": "target.averageValue",
-    },
-    "resource": _RESOURCE,
-    "containerResource": {**_RESOURCE, "container": "container"},
-    "external": {
-        "metricName": "metric.name",
-        "metricSelector": "metric.selector",
-        "targetValue": "target.value",
-        "targetAverageValue": "target.averageValue",
-    },
-}
+_SPEC: Final[Mapping[str, Mapping[str, str]]] = frozendict(
+    {
+        "object": {
+            "target": "describedObject",
+            "metricName": "metric.name",
+            "selector": "metric.selector",
+            "targetValue": "target.value",
+            "averageValue": "target.averageValue",
+        },
+        "pods": {
+            "metricName": "metric.name",
+            "selector": "metric.selector",
+            "targetAverageValue": "target.averageValue",
+        },
+        "resource": _RESOURCE,
+        "containerResource": {**_RESOURCE, "container": "container"},
+        "external": {
+            "metricName": "metric.name",
+            "metricSelector": "metric.selector",
+            "targetValue": "target.value",
+            "targetAverageValue": "target.averageValue",
+        },
+    }
+)
 """For each metric source, maps its v1 field names to their paths in v2."""
 
 _STATUS: Final = {

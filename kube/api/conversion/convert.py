@@ -7,12 +7,14 @@ from kube.api.conversion.autoscaling import hpa_from_v1, hpa_to_v1
 from kube.api.conversion.events import from_events_v1, to_events_v1
 from kube.api.types import autoscaling_v1, autoscaling_v2, core_v1, events_v1
 
-CONVERSIONS: Final[Mapping[tuple[type, type], Callable[[Any], Any]]] = {
-    (autoscaling_v1.HorizontalPodAutoscaler, autoscaling_v2.HorizontalPodAutoscaler): hpa_from_v1,
-    (autoscaling_v2.HorizontalPodAutoscaler, autoscaling_v1.HorizontalPodAutoscaler): hpa_to_v1,
-    (core_v1.Event, events_v1.Event): to_events_v1,
-    (events_v1.Event, core_v1.Event): from_events_v1,
-}
+CONVERSIONS: Final[Mapping[tuple[type, type], Callable[[Any], Any]]] = frozendict(
+    {
+        (autoscaling_v1.HorizontalPodAutoscaler, autoscaling_v2.HorizontalPodAutoscaler): hpa_from_v1,
+        (autoscaling_v2.HorizontalPodAutoscaler, autoscaling_v1.HorizontalPodAutoscaler): hpa_to_v1,
+        (core_v1.Event, events_v1.Event): to_events_v1,
+        (events_v1.Event, core_v1.Event): from_events_v1,
+    }
+)
 """Maps each (source type, target type) pair to its conversion function."""
 
 

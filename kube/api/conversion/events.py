@@ -9,16 +9,26 @@ from msgspec.structs import asdict
 
 from kube.api.types import core_v1, events_v1
 
-_CORE_TO_EVENTS_V1_FIELDS: Final = {
-    **{
-        name: name
-        for name in ("metadata", "event_time", "reporting_instance", "action", "reason", "related", "type")
-    },
-    **{name: f"deprecated_{name}" for name in ("source", "first_timestamp", "last_timestamp", "count")},
-    "reporting_component": "reporting_controller",
-    "involved_object": "regarding",
-    "message": "note",
-}
+_CORE_TO_EVENTS_V1_FIELDS: Final = frozendict(
+    {
+        **{
+            name: name
+            for name in (
+                "metadata",
+                "event_time",
+                "reporting_instance",
+                "action",
+                "reason",
+                "related",
+                "type",
+            )
+        },
+        **{name: f"deprecated_{name}" for name in ("source", "first_timestamp", "last_timestamp", "count")},
+        "reporting_component": "reporting_controller",
+        "involved_object": "regarding",
+        "message": "note",
+    }
+)
 """Maps the attributes of a core Event to their names in events.k8s.io. ``series`` is converted separately,
 because its type differs.
 """

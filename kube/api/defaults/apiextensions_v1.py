@@ -3,8 +3,6 @@
 Source of the semantics: apiextensions-apiserver's pkg/apis/apiextensions/v1/defaults.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, cast
 
@@ -44,6 +42,6 @@ _DEFINITION: Final = make_field_defaulter(
     spec=make_field_defaulter(names=_default_names, conversion=_CONVERSION)
 )
 
-DEFAULTS: Final[Mapping[type, Default]] = {
-    apiextensions_v1.CustomResourceDefinition: default_custom_resource_definition
-}
+DEFAULTS: Final[Mapping[type, Default]] = frozendict(
+    {apiextensions_v1.CustomResourceDefinition: default_custom_resource_definition}
+)

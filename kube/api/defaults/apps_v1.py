@@ -4,8 +4,6 @@ Source of the semantics: pkg/apis/apps/v1/defaults.go; KEP-961 (StatefulSet maxU
 retention).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -69,40 +67,42 @@ def _default_template_generation(meta: ObjectMeta) -> ObjectMeta:
     return replace(meta, annotations={**meta.annotations, TEMPLATE_GENERATION: "0"})
 
 
-DEFAULTS: Final[Mapping[type, Default]] = {
-    apps_v1.DaemonSet: make_field_defaulter(
-        metadata=_default_template_generation,
-        spec=make_field_defaulter(
-            update_strategy=_make_strategy_defaulter(
-                apps_v1.RollingUpdateDaemonSet(), max_unavailable=1, max_surge=0
+DEFAULTS: Final[Mapping[type, Default]] = frozendict(
+    {
+        apps_v1.DaemonSet: make_field_defaulter(
+            metadata=_default_template_generation,
+            spec=make_field_defaulter(
+                update_strategy=_make_strategy_defaulter(
+                    apps_v1.RollingUpdateDaemonSet(), max_unavailable=1, max_surge=0
+                ),
+                revision_history_limit=REVISION_HISTORY,
+                template=default_pod_template_spec,
             ),
-            revision_history_limit=REVISION_HISTORY,
-            template=default_pod_template_spec,
         ),
-    ),
-    apps_v1.Deployment: make_field_defaulter(
-        spec=make_field_defaulter(
-            replicas=1,
-            strategy=_make_strategy_defaulter(
-                apps_v1.RollingUpdateDeployment(), max_unavailable="25%", max_surge="25%"
-            ),
-            revision_history_limit=REVISION_HISTORY,
-            progress_deadline_seconds=600,
-            template=default_pod_template_spec,
-        )
-    ),
-    apps_v1.ReplicaSet: make_field_defaulter(
-        spec=make_field_defaulter(replicas=1, template=default_pod_template_spec)
-    ),
-    apps_v1.StatefulSet: make_field_defaulter(
-        spec=make_field_defaulter(
-            pod_management_policy="OrderedReady",
-            update_strategy=_default_stateful_set_strategy,
-            persistent_volume_claim_retention_policy=_RETAIN_PVCS_POLICY,
-            replicas=1,
-            revision_history_limit=REVISION_HISTORY,
-            template=default_pod_template_spec,
-            volume_claim_templates=default_persistent_volume_claim,
-        )
-    ),
-}
+        apps_v1.Deployment: make_field_defaulter(
+            spec=make_field_defaulter(
+                replicas=1,
+                strategy=_make_strategy_defaulter(
+                    apps_v1.RollingUpdateDeployment(), max_unavailable="25%", max_surge="25%"
+                ),
+                revision_history_limit=REVISION_HISTORY,
+                progress_deadline_seconds=600,
+                template=default_pod_template_spec,
+            )
+        ),
+        apps_v1.ReplicaSet: make_field_defaulter(
+            spec=make_field_defaulter(replicas=1, template=default_pod_template_spec)
+        ),
+        apps_v1.StatefulSet: make_field_defaulter(
+            spec=make_field_defaulter(
+                pod_management_policy="OrderedReady",
+                update_strategy=_default_stateful_set_strategy,
+                persistent_volume_claim_retention_policy=_RETAIN_PVCS_POLICY,
+                replicas=1,
+                revision_history_limit=REVISION_HISTORY,
+                template=default_pod_template_spec,
+                volume_claim_templates=default_persistent_volume_claim,
+            )
+        ),
+    }
+)

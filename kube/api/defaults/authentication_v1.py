@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/authentication/v1/defaults.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -14,6 +12,6 @@ from kube.api.types.authentication_v1 import TokenRequest
 TOKEN_LIFETIME: Final = 3600
 """The default token lifetime, in seconds."""
 
-DEFAULTS: Final[Mapping[type, Default]] = {
-    TokenRequest: make_field_defaulter(spec=make_field_defaulter(expiration_seconds=TOKEN_LIFETIME))
-}
+DEFAULTS: Final[Mapping[type, Default]] = frozendict(
+    {TokenRequest: make_field_defaulter(spec=make_field_defaulter(expiration_seconds=TOKEN_LIFETIME))}
+)

@@ -4,8 +4,6 @@ behavior.
 Source of the semantics: pkg/apis/autoscaling/v2/defaults.go, KEP-853 (behavior).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -28,12 +26,14 @@ SCALE_DOWN: Final = v2.HPAScalingRules(select_policy="Max", policies=(_HUNDRED_P
 own setting applies.
 """
 
-DEFAULTS: Final[Mapping[type, Default]] = {
-    v2.HorizontalPodAutoscaler: make_field_defaulter(
-        spec=make_field_defaulter(
-            min_replicas=1,
-            metrics=(_CPU,),
-            behavior=make_field_defaulter(scale_up=SCALE_UP, scale_down=SCALE_DOWN),
+DEFAULTS: Final[Mapping[type, Default]] = frozendict(
+    {
+        v2.HorizontalPodAutoscaler: make_field_defaulter(
+            spec=make_field_defaulter(
+                min_replicas=1,
+                metrics=(_CPU,),
+                behavior=make_field_defaulter(scale_up=SCALE_UP, scale_down=SCALE_DOWN),
+            )
         )
-    )
-}
+    }
+)

@@ -5,8 +5,6 @@ applied when a Job is created. Source of the semantics: pkg/apis/batch/v1/defaul
 policy), KEP-3850 (backoff per index), KEP-3939 (pod replacement policy).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -23,10 +21,12 @@ UNLIMITED_BACKOFF_LIMIT: Final = 2**31 - 1
 _FAILURE_POLICY: Final = make_field_defaulter(
     rules=make_field_defaulter(on_pod_conditions=make_field_defaulter(status="True"))
 )
-_NESTED_FIELD_DEFAULTERS: Final = {
-    "template": default_pod_template_spec,
-    "pod_failure_policy": _FAILURE_POLICY,
-}
+_NESTED_FIELD_DEFAULTERS: Final = frozendict(
+    {
+        "template": default_pod_template_spec,
+        "pod_failure_policy": _FAILURE_POLICY,
+    }
+)
 _SPEC: Final = make_field_defaulter(
     **_NESTED_FIELD_DEFAULTERS,
     parallelism=1,
@@ -60,15 +60,17 @@ def _default_job_spec(spec: JobSpec) -> Any:
     return _SPEC(replace(spec, **changes) if changes else spec)
 
 
-DEFAULTS: Final[Mapping[type, Default]] = {
-    CronJob: make_field_defaulter(
-        spec=make_field_defaulter(
-            concurrency_policy="Allow",
-            suspend=False,
-            successful_jobs_history_limit=3,
-            failed_jobs_history_limit=1,
-            job_template=make_field_defaulter(spec=make_field_defaulter(**_NESTED_FIELD_DEFAULTERS)),
-        )
-    ),
-    Job: default_job,
-}
+DEFAULTS: Final[Mapping[type, Default]] = frozendict(
+    {
+        CronJob: make_field_defaulter(
+            spec=make_field_defaulter(
+                concurrency_policy="Allow",
+                suspend=False,
+                successful_jobs_history_limit=3,
+                failed_jobs_history_limit=1,
+                job_template=make_field_defaulter(spec=make_field_defaulter(**_NESTED_FIELD_DEFAULTERS)),
+            )
+        ),
+        Job: default_job,
+    }
+)

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/v1/defaults.go and the ``+default`` markers of core/v1.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from msgspec.structs import replace

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/v1/defaults.go and conversion.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -97,31 +95,33 @@ default_persistent_volume_claim: Final = make_field_defaulter(
     ),
 )
 
-DEFAULTS: Final[Mapping[type, Default]] = {
-    v1.Endpoints: make_field_defaulter(
-        subsets=make_field_defaulter(ports=make_field_defaulter(protocol="TCP"))
-    ),
-    v1.LimitRange: make_field_defaulter(spec=make_field_defaulter(limits=_default_limit_range_item)),
-    v1.Namespace: default_namespace,
-    v1.Node: default_node,
-    v1.PersistentVolume: make_field_defaulter(
-        spec=make_field_defaulter(
-            persistent_volume_reclaim_policy="Retain",
-            volume_mode=FILESYSTEM,
-            capacity=default_resource_list,
-            **SHARED_SOURCE_DEFAULTS,
+DEFAULTS: Final[Mapping[type, Default]] = frozendict(
+    {
+        v1.Endpoints: make_field_defaulter(
+            subsets=make_field_defaulter(ports=make_field_defaulter(protocol="TCP"))
         ),
-        status=make_field_defaulter(phase="Pending"),
-    ),
-    v1.PersistentVolumeClaim: default_persistent_volume_claim,
-    v1.Pod: default_pod,
-    v1.PodLogOptions: make_field_defaulter(stream="All"),
-    v1.PodTemplate: make_field_defaulter(template=default_pod_template_spec),
-    v1.ReplicationController: default_replication_controller,
-    v1.ResourceQuota: make_field_defaulter(
-        spec=make_field_defaulter(hard=default_resource_list),
-        status=make_field_defaulter(hard=default_resource_list, used=default_resource_list),
-    ),
-    v1.Secret: default_secret,
-    v1.Service: default_service,
-}
+        v1.LimitRange: make_field_defaulter(spec=make_field_defaulter(limits=_default_limit_range_item)),
+        v1.Namespace: default_namespace,
+        v1.Node: default_node,
+        v1.PersistentVolume: make_field_defaulter(
+            spec=make_field_defaulter(
+                persistent_volume_reclaim_policy="Retain",
+                volume_mode=FILESYSTEM,
+                capacity=default_resource_list,
+                **SHARED_SOURCE_DEFAULTS,
+            ),
+            status=make_field_defaulter(phase="Pending"),
+        ),
+        v1.PersistentVolumeClaim: default_persistent_volume_claim,
+        v1.Pod: default_pod,
+        v1.PodLogOptions: make_field_defaulter(stream="All"),
+        v1.PodTemplate: make_field_defaulter(template=default_pod_template_spec),
+        v1.ReplicationController: default_replication_controller,
+        v1.ResourceQuota: make_field_defaulter(
+            spec=make_field_defaulter(hard=default_resource_list),
+            status=make_field_defaulter(hard=default_resource_list, used=default_resource_list),
+        ),
+        v1.Secret: default_secret,
+        v1.Service: default_service,
+    }
+)

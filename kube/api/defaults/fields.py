@@ -8,8 +8,6 @@ keyword argument is one of:
 - a struct, whose values fill in the attribute's unset fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cache
 from typing import Any, Final

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/networking/v1/defaults.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -24,9 +22,11 @@ def _default_policy_types(spec: NetworkPolicySpec) -> NetworkPolicySpec:
 
 _RULES: Final = make_field_defaulter(ingress=_PORTS, egress=_PORTS)
 
-DEFAULTS: Final[Mapping[type, Default]] = {
-    IngressClass: make_field_defaulter(
-        spec=make_field_defaulter(parameters=make_field_defaulter(scope="Cluster"))
-    ),
-    NetworkPolicy: make_field_defaulter(spec=lambda spec: _RULES(_default_policy_types(spec))),
-}
+DEFAULTS: Final[Mapping[type, Default]] = frozendict(
+    {
+        IngressClass: make_field_defaulter(
+            spec=make_field_defaulter(parameters=make_field_defaulter(scope="Cluster"))
+        ),
+        NetworkPolicy: make_field_defaulter(spec=lambda spec: _RULES(_default_policy_types(spec))),
+    }
+)

@@ -6,8 +6,6 @@ are filled in.
 Source of the semantics: pkg/apis/core/v1/defaults.go and conversion.go, KEP-2837.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from msgspec.structs import replace

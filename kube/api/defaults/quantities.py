@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/v1/defaults.go (SetDefaults_ResourceList).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/rbac/v1/defaults.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -26,4 +24,4 @@ _BINDING: Final = make_field_defaulter(
     role_ref=make_field_defaulter(api_group=GROUP), subjects=_default_subject
 )
 
-DEFAULTS: Final[Mapping[type, Default]] = {ClusterRoleBinding: _BINDING, RoleBinding: _BINDING}
+DEFAULTS: Final[Mapping[type, Default]] = frozendict({ClusterRoleBinding: _BINDING, RoleBinding: _BINDING})

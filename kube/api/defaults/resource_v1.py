@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/resource/v1/defaults.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, cast
 
@@ -35,12 +33,14 @@ _REQUEST: Final = make_field_defaulter(
 )
 _SPEC: Final = make_field_defaulter(devices=make_field_defaulter(requests=_REQUEST))
 
-DEFAULTS: Final[Mapping[type, Default]] = {
-    ResourceClaim: make_field_defaulter(
-        spec=_SPEC,
-        status=make_field_defaulter(
-            allocation=make_field_defaulter(devices=make_field_defaulter(results=_TOLERATIONS))
+DEFAULTS: Final[Mapping[type, Default]] = frozendict(
+    {
+        ResourceClaim: make_field_defaulter(
+            spec=_SPEC,
+            status=make_field_defaulter(
+                allocation=make_field_defaulter(devices=make_field_defaulter(results=_TOLERATIONS))
+            ),
         ),
-    ),
-    ResourceClaimTemplate: make_field_defaulter(spec=make_field_defaulter(spec=_SPEC)),
-}
+        ResourceClaimTemplate: make_field_defaulter(spec=make_field_defaulter(spec=_SPEC)),
+    }
+)

@@ -1,7 +1,5 @@
 """Defaults of PodGroups. Source of the semantics: the default markers in k8s.io/api/scheduling/v1beta1."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -19,4 +17,6 @@ def _default_disruption_mode(spec: PodGroupSpec) -> PodGroupSpec:
     )
 
 
-DEFAULTS: Final[Mapping[type, Default]] = {PodGroup: make_field_defaulter(spec=_default_disruption_mode)}
+DEFAULTS: Final[Mapping[type, Default]] = frozendict(
+    {PodGroup: make_field_defaulter(spec=_default_disruption_mode)}
+)

@@ -4,8 +4,6 @@ Cluster IPs, IP families and node ports are allocated by the registry. Source of
 pkg/apis/core/v1/defaults.go.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final, cast
 
 from msgspec.structs import replace

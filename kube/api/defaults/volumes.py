@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/v1/defaults.go and the ``+default`` markers of core/v1.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -20,15 +18,17 @@ TOKEN_EXPIRATION: Final = 3600
 FILESYSTEM: Final = "Filesystem"
 
 _EMPTY_DIR: Final = v1.EmptyDirVolumeSource()
-SHARED_SOURCE_DEFAULTS: Final[Mapping[str, Default]] = {
-    "host_path": make_field_defaulter(type=""),
-    "iscsi": make_field_defaulter(iscsi_interface="default"),
-    "rbd": make_field_defaulter(pool="rbd", user="admin", keyring="/etc/ceph/keyring"),
-    "azure_disk": make_field_defaulter(
-        caching_mode="ReadWrite", fs_type="ext4", read_only=False, kind="Shared"
-    ),
-    "scale_io": make_field_defaulter(storage_mode="ThinProvisioned", fs_type="xfs"),
-}
+SHARED_SOURCE_DEFAULTS: Final[Mapping[str, Default]] = frozendict(
+    {
+        "host_path": make_field_defaulter(type=""),
+        "iscsi": make_field_defaulter(iscsi_interface="default"),
+        "rbd": make_field_defaulter(pool="rbd", user="admin", keyring="/etc/ceph/keyring"),
+        "azure_disk": make_field_defaulter(
+            caching_mode="ReadWrite", fs_type="ext4", read_only=False, kind="Shared"
+        ),
+        "scale_io": make_field_defaulter(storage_mode="ThinProvisioned", fs_type="xfs"),
+    }
+)
 """The volume sources whose defaults are the same in pods and in persistent volumes."""
 
 default_claim_spec: Final = make_field_defaulter(
@@ -65,18 +65,22 @@ def _default_image_volume_source(source: v1.ImageVolumeSource) -> v1.ImageVolume
     )
 
 
-SOURCE_DEFAULTERS: Final[Mapping[str, Default]] = {
-    "secret": _FILE_MODE_DEFAULTER,
-    "config_map": _FILE_MODE_DEFAULTER,
-    "projected": make_field_defaulter(
-        sources=_default_volume_projection,
-        default_mode=DEFAULT_MODE,
-    ),
-    "downward_api": make_field_defaulter(items=_DOWNWARD_FILE, default_mode=DEFAULT_MODE),
-    "ephemeral": make_field_defaulter(volume_claim_template=make_field_defaulter(spec=default_claim_spec)),
-    "image": _default_image_volume_source,
-    **SHARED_SOURCE_DEFAULTS,
-}
+SOURCE_DEFAULTERS: Final[Mapping[str, Default]] = frozendict(
+    {
+        "secret": _FILE_MODE_DEFAULTER,
+        "config_map": _FILE_MODE_DEFAULTER,
+        "projected": make_field_defaulter(
+            sources=_default_volume_projection,
+            default_mode=DEFAULT_MODE,
+        ),
+        "downward_api": make_field_defaulter(items=_DOWNWARD_FILE, default_mode=DEFAULT_MODE),
+        "ephemeral": make_field_defaulter(
+            volume_claim_template=make_field_defaulter(spec=default_claim_spec)
+        ),
+        "image": _default_image_volume_source,
+        **SHARED_SOURCE_DEFAULTS,
+    }
+)
 
 _MOST_COMMON_SOURCES: Final = ("config_map", "secret", "projected")
 _ALL_SOURCES: Final = tuple(name for name in v1.Volume.__struct_fields__ if name != "name")

@@ -89,15 +89,17 @@ def _translate_vsphere(disk: Any, _: v1.PersistentVolume) -> _Fields:
     return {"volume_handle": disk.volume_path, "volume_attributes": attributes}
 
 
-_TRANSLATIONS: Final[Mapping[str, Callable[[Any, v1.PersistentVolume], _Fields]]] = {
-    "aws_elastic_block_store": _translate_aws_ebs,
-    "azure_disk": _translate_azure_disk,
-    "azure_file": _translate_azure_file,
-    "cinder": _translate_cinder,
-    "gce_persistent_disk": _translate_gce_pd,
-    "portworx_volume": _translate_portworx,
-    "vsphere_volume": _translate_vsphere,
-}
+_TRANSLATIONS: Final[Mapping[str, Callable[[Any, v1.PersistentVolume], _Fields]]] = frozendict(
+    {
+        "aws_elastic_block_store": _translate_aws_ebs,
+        "azure_disk": _translate_azure_disk,
+        "azure_file": _translate_azure_file,
+        "cinder": _translate_cinder,
+        "gce_persistent_disk": _translate_gce_pd,
+        "portworx_volume": _translate_portworx,
+        "vsphere_volume": _translate_vsphere,
+    }
+)
 
 
 def _csi_source(volume: Any, context: v1.PersistentVolume) -> v1.CSIPersistentVolumeSource | None:

@@ -3,8 +3,6 @@
 Source of the semantics: github.com/distribution/reference (its grammar) and pkg/util/parsers.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

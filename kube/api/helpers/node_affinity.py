@@ -31,14 +31,16 @@ def _compare_as_integers(value: str | None, values: Values) -> int | None:
     return (left > right) - (left < right)
 
 
-OPERATORS: Final[Mapping[str, Callable[[str | None, Values], bool]]] = {
-    "In": lambda value, values: value in values,
-    "NotIn": lambda value, values: value not in values,
-    "Exists": lambda value, _: value is not None,
-    "DoesNotExist": lambda value, _: value is None,
-    "Gt": lambda value, values: _compare_as_integers(value, values) == 1,
-    "Lt": lambda value, values: _compare_as_integers(value, values) == -1,
-}
+OPERATORS: Final[Mapping[str, Callable[[str | None, Values], bool]]] = frozendict(
+    {
+        "In": lambda value, values: value in values,
+        "NotIn": lambda value, values: value not in values,
+        "Exists": lambda value, _: value is not None,
+        "DoesNotExist": lambda value, _: value is None,
+        "Gt": lambda value, values: _compare_as_integers(value, values) == 1,
+        "Lt": lambda value, values: _compare_as_integers(value, values) == -1,
+    }
+)
 """Maps each operator to a predicate on the label's value (None if absent) and the requirement's values."""
 
 

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/controller/util/node, k8s.io/component-helpers/node, the API page "Node Status".
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/api/v1/pod, the API page "Pod Lifecycle".
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final

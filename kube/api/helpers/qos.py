@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/helper/qos; the API page "Pod Quality of Service Classes".
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from kube.api.helpers.resources import is_pod_level_resources_set

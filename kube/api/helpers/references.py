@@ -121,14 +121,18 @@ def first_referenced_resource_type(pod: Pod) -> str:
     return ""
 
 
-_RESOURCES_BY_VOLUME_SOURCE: Final = {
-    "csi": "csidrivers (via CSI volumes)",
-    "glusterfs": "endpoints (via glusterFS volumes)",
-    "persistent_volume_claim": "persistentvolumeclaims",
-    "ephemeral": "persistentvolumeclaims (via ephemeral volumes)",
-}
-_RESOURCES_BY_PROJECTED_SOURCE: Final = {
-    "service_account_token": "serviceaccounts (via projected volumes)",
-    "cluster_trust_bundle": "clustertrustbundles",
-    "pod_certificate": "podcertificates",
-}
+_RESOURCES_BY_VOLUME_SOURCE: Final = frozendict(
+    {
+        "csi": "csidrivers (via CSI volumes)",
+        "glusterfs": "endpoints (via glusterFS volumes)",
+        "persistent_volume_claim": "persistentvolumeclaims",
+        "ephemeral": "persistentvolumeclaims (via ephemeral volumes)",
+    }
+)
+_RESOURCES_BY_PROJECTED_SOURCE: Final = frozendict(
+    {
+        "service_account_token": "serviceaccounts (via projected volumes)",
+        "cluster_trust_bundle": "clustertrustbundles",
+        "pod_certificate": "podcertificates",
+    }
+)

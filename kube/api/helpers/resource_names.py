@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/helper; the API page "Resource management for pods and containers".
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from kube.apimachinery import names

@@ -5,8 +5,6 @@ byte is ``10**9``. Source of the semantics: k8s.io/component-helpers/resource, K
 in place), KEP-2837 (pod-level resources).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 

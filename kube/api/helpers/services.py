@@ -3,8 +3,6 @@
 Source of the semantics: pkg/api/service, the API page "Service".
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from kube.api.types.core_v1 import Service

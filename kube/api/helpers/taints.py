@@ -4,8 +4,6 @@ Source of the semantics: k8s.io/component-helpers/scheduling/corev1, KEP-5471 (L
 "Taints and Tolerations".
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from typing import Final

@@ -27,56 +27,68 @@ PATCH: Final = f"{META}.Patch"
 VERSION_INFO: Final = "io.k8s.apimachinery.pkg.version.Info"
 _JSON: Final = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSON"
 
-_SCALARS: Final[Mapping[str, Schema]] = {
-    "string": {"type": "string"},
-    "bool": {"type": "boolean"},
-    "int": {"type": "integer", "format": "int32"},
-    "int32": {"type": "integer", "format": "int32"},
-    "int64": {"type": "integer", "format": "int64"},
-    "float64": {"type": "number", "format": "double"},
-    "byte": {"type": "string", "format": "byte"},
-    "Duration": {"type": "string"},
-    "interface": {},
-}
-_GO_ZERO_VALUES: Final[Mapping[str, Any]] = {
-    "string": "",
-    "bool": False,
-    "int": 0,
-    "int32": 0,
-    "int64": 0,
-    "float64": 0,
-}
-_DEFINITIONS_BY_TYPE_NAME: Final[Mapping[str, str]] = {
-    "Quantity": QUANTITY,
-    "IntOrString": INT_OR_STRING,
-    "Time": f"{META}.Time",
-    "MicroTime": f"{META}.MicroTime",
-}
-_RAW_JSON_DEFINITIONS: Final[Mapping[str, str]] = {
-    "RawExtension": RAW_EXTENSION,
-    "FieldsV1": FIELDS_V1,
-    "JSON": _JSON,
-}
+_SCALARS: Final[Mapping[str, Schema]] = frozendict(
+    {
+        "string": {"type": "string"},
+        "bool": {"type": "boolean"},
+        "int": {"type": "integer", "format": "int32"},
+        "int32": {"type": "integer", "format": "int32"},
+        "int64": {"type": "integer", "format": "int64"},
+        "float64": {"type": "number", "format": "double"},
+        "byte": {"type": "string", "format": "byte"},
+        "Duration": {"type": "string"},
+        "interface": {},
+    }
+)
+_GO_ZERO_VALUES: Final[Mapping[str, Any]] = frozendict(
+    {
+        "string": "",
+        "bool": False,
+        "int": 0,
+        "int32": 0,
+        "int64": 0,
+        "float64": 0,
+    }
+)
+_DEFINITIONS_BY_TYPE_NAME: Final[Mapping[str, str]] = frozendict(
+    {
+        "Quantity": QUANTITY,
+        "IntOrString": INT_OR_STRING,
+        "Time": f"{META}.Time",
+        "MicroTime": f"{META}.MicroTime",
+    }
+)
+_RAW_JSON_DEFINITIONS: Final[Mapping[str, str]] = frozendict(
+    {
+        "RawExtension": RAW_EXTENSION,
+        "FieldsV1": FIELDS_V1,
+        "JSON": _JSON,
+    }
+)
 """Maps Go types with a custom JSON encoding to the names of their OpenAPI definitions."""
 
 _ANY_VALUE_DEFINITIONS: Final = (
     _JSON,
     *(f"{_JSON}SchemaPropsOr{other}" for other in ("Array", "Bool", "StringArray")),
 )
-_CUSTOM_ENCODING_SCHEMAS: Final[Mapping[str, Schema]] = {
-    QUANTITY: {"oneOf": [{"type": "string"}, {"type": "number"}]},
-    INT_OR_STRING: {"format": "int-or-string", "oneOf": [{"type": "integer"}, {"type": "string"}]},
-    f"{META}.Time": {"type": "string", "format": "date-time"},
-    f"{META}.MicroTime": {"type": "string", "format": "date-time"},
-    RAW_EXTENSION: {"type": "object"},
-    FIELDS_V1: {"type": "object"},
-    PATCH: {"type": "object"},
-    **{name: {} for name in _ANY_VALUE_DEFINITIONS},
-}
-_CUSTOM_ENCODING_SCHEMAS_V2: Final[Mapping[str, Schema]] = {
-    QUANTITY: {"type": "string"},
-    INT_OR_STRING: {"type": "string", "format": "int-or-string"},
-}
+_CUSTOM_ENCODING_SCHEMAS: Final[Mapping[str, Schema]] = frozendict(
+    {
+        QUANTITY: {"oneOf": [{"type": "string"}, {"type": "number"}]},
+        INT_OR_STRING: {"format": "int-or-string", "oneOf": [{"type": "integer"}, {"type": "string"}]},
+        f"{META}.Time": {"type": "string", "format": "date-time"},
+        f"{META}.MicroTime": {"type": "string", "format": "date-time"},
+        RAW_EXTENSION: {"type": "object"},
+        FIELDS_V1: {"type": "object"},
+        PATCH: {"type": "object"},
+        **{name: {} for name in _ANY_VALUE_DEFINITIONS},
+    }
+)
+_CUSTOM_ENCODING_SCHEMAS_V2: Final[Mapping[str, Schema]] = frozendict(
+    {
+        QUANTITY: {"type": "string"},
+        INT_OR_STRING: {"type": "string", "format": "int-or-string"},
+    }
+)
 """Overrides for OpenAPI v2, which has no ``oneOf``."""
 
 _ALWAYS_ENCODED: Final = frozenset(("scalar-always", "slice-always", "map-always", "pointer-or-null"))

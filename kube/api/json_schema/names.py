@@ -3,11 +3,13 @@
 from typing import Final
 
 META: Final = "io.k8s.apimachinery.pkg.apis.meta.v1"
-_PREFIXES: Final = {
-    "meta": "io.k8s.apimachinery.pkg.apis.meta",
-    "apiextensions": "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions",
-    "apiregistration": "io.k8s.kube-aggregator.pkg.apis.apiregistration",
-}
+_PREFIXES: Final = frozendict(
+    {
+        "meta": "io.k8s.apimachinery.pkg.apis.meta",
+        "apiextensions": "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions",
+        "apiregistration": "io.k8s.kube-aggregator.pkg.apis.apiregistration",
+    }
+)
 TYPES_MODULE: Final = "kube.api.types."
 
 

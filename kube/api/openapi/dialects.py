@@ -14,7 +14,7 @@ _BEARER_TOKEN_SCHEME: Final = {
         "description": "Bearer token, ``Bearer <token>``.",
     }
 }
-_HTTP_REASON_PHRASES: Final = {200: "OK", 201: "Created", 202: "Accepted"}
+_HTTP_REASON_PHRASES: Final = frozendict({200: "OK", 201: "Created", 202: "Accepted"})
 
 
 def build_document(version: str, items: Iterable[PathItem], builder: SchemaBuilder) -> dict[str, Any]:

@@ -126,16 +126,20 @@ DELETE_COLLECTION: Final = tuple(
     sorted((*SELECTION_PARAMETERS, *DELETE), key=lambda parameter: parameter.name)
 )
 
-_ITEM_VERBS: Final = {
-    "get": ("get", "read", "get"),
-    "update": ("put", "replace", "put"),
-    "create": ("post", "create", "post"),
-    "patch": ("patch", "patch", "patch"),
-    "delete": ("delete", "delete", "delete"),
-}
+_ITEM_VERBS: Final = frozendict(
+    {
+        "get": ("get", "read", "get"),
+        "update": ("put", "replace", "put"),
+        "create": ("post", "create", "post"),
+        "patch": ("patch", "patch", "patch"),
+        "delete": ("delete", "delete", "delete"),
+    }
+)
 """Maps each API verb to its HTTP method, its operation ID prefix and its x-kubernetes-action."""
 
-_PARAMETER_TYPES: Final = {"string": "string", "bool": "boolean", "int32": "integer", "int64": "integer"}
+_PARAMETER_TYPES: Final = frozendict(
+    {"string": "string", "bool": "boolean", "int32": "integer", "int64": "integer"}
+)
 
 
 def resource_schema_keys(resource: Resource) -> tuple[SchemaKey, SchemaKey]:

@@ -41,7 +41,7 @@ class TablePrinter(Struct, frozen=True):
     cells: Callable[[Any, float], Cells]
     conditions: Callable[[Any], tuple[TableRowCondition, ...]] = _empty_table_row_conditions
     order: Callable[[Any], tuple[int, str]] | None = None
-    of_list: "Callable[[Iterable[Any]], TablePrinter] | None" = None
+    of_list: Callable[[Iterable[Any]], TablePrinter] | None = None
 
 
 class Column(Struct, frozen=True):

@@ -23,12 +23,16 @@ NODE_LOST: Final = "NodeLost"
 """The status reason that the node lifecycle controller gives to pods of an unreachable node."""
 SCHEDULING_GATED: Final = "SchedulingGated"
 
-_ROW_CONDITIONS_BY_PHASE: Final = {
-    "Succeeded": TableRowCondition(
-        type="Completed", status="True", reason="Succeeded", message="The pod has completed successfully."
-    ),
-    "Failed": TableRowCondition(type="Completed", status="True", reason="Failed", message="The pod failed."),
-}
+_ROW_CONDITIONS_BY_PHASE: Final = frozendict(
+    {
+        "Succeeded": TableRowCondition(
+            type="Completed", status="True", reason="Succeeded", message="The pod has completed successfully."
+        ),
+        "Failed": TableRowCondition(
+            type="Completed", status="True", reason="Failed", message="The pod failed."
+        ),
+    }
+)
 
 
 class _RestartCounter:

@@ -23,17 +23,19 @@ _NAME_AND_AGE: Final = (
     ("scheduling.k8s.io", "PodGroup"),
     ("scheduling.k8s.io", "Workload"),
 )
-_EARLIER_PRINTERS: Final = {
-    ("", "ServiceAccount"): (
-        "1.35",
-        printer_with_name_and_age(
-            build_column(
-                "Secrets", "The number of Secrets that it lists.", lambda account: len(account.secrets)
-            )
+_EARLIER_PRINTERS: Final = frozendict(
+    {
+        ("", "ServiceAccount"): (
+            "1.35",
+            printer_with_name_and_age(
+                build_column(
+                    "Secrets", "The number of Secrets that it lists.", lambda account: len(account.secrets)
+                )
+            ),
         ),
-    ),
-    ("apiextensions.k8s.io", "CustomResourceDefinition"): ("1.37", DEFAULT),
-}
+        ("apiextensions.k8s.io", "CustomResourceDefinition"): ("1.37", DEFAULT),
+    }
+)
 """For each kind whose columns have changed: the release that changed them, and the printer before it."""
 
 

@@ -107,13 +107,15 @@ def _job_duration(obj: Job, now: float) -> str:
     return human_duration(end - to_seconds(obj.status.start_time))
 
 
-_METRIC_SOURCES: Final = {
-    "External": ("external", False, True),
-    "Pods": ("pods", False, False),
-    "Object": ("object", False, True),
-    "Resource": ("resource", True, False),
-    "ContainerResource": ("container_resource", True, False),
-}
+_METRIC_SOURCES: Final = frozendict(
+    {
+        "External": ("external", False, True),
+        "Pods": ("pods", False, False),
+        "Object": ("object", False, True),
+        "Resource": ("resource", True, False),
+        "ContainerResource": ("container_resource", True, False),
+    }
+)
 """Maps each HPA metric type to (attribute in the spec, is a resource such as CPU, allows a Value target)."""
 
 

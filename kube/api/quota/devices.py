@@ -5,7 +5,7 @@ extended resource counts both.
 """
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec import Struct
 
@@ -16,10 +16,8 @@ from kube.api.helpers.resource_names import (
 )
 from kube.api.helpers.resources import Amounts, add_amounts, merge_max_amounts
 from kube.apimachinery.meta.accessor import controller_of, is_controlled_by
-
-if TYPE_CHECKING:
-    from kube.api.types.core_v1 import Pod
-    from kube.api.types.resource_v1 import DeviceClass, ResourceClaim
+lazy from kube.api.types.core_v1 import Pod
+lazy from kube.api.types.resource_v1 import DeviceClass, ResourceClaim
 
 DEVICE_QUOTA_SUFFIX: Final = ".deviceclass.resource.k8s.io/devices"
 _MAX_DEVICES_PER_CLAIM: Final = 32
@@ -48,11 +46,11 @@ def _device_quota_resource_names(device_class: str, resource: str) -> tuple[str,
     return (own, REQUESTS_PREFIX + resource) if resource else (own,)
 
 
-def extended_resources_by_class(classes: Iterable["DeviceClass"]) -> dict[str, str]:
+def extended_resources_by_class(classes: Iterable[DeviceClass]) -> dict[str, str]:
     return {each.metadata.name: each.spec.extended_resource_name or "" for each in classes}
 
 
-def device_quota_usage(claim: "ResourceClaim", extended: ExtendedResourceInfo) -> Amounts:
+def device_quota_usage(claim: ResourceClaim, extended: ExtendedResourceInfo) -> Amounts:
     """Returns the maximum number of devices that could be allocated to the ResourceClaim, keyed by quota
     resource name.
     """
@@ -77,7 +75,7 @@ def device_quota_usage(claim: "ResourceClaim", extended: ExtendedResourceInfo) -
     return used
 
 
-def extended_resource_claim_pod_name(claim: "ResourceClaim") -> str:
+def extended_resource_claim_pod_name(claim: ResourceClaim) -> str:
     """Returns the name of the pod whose extended resources this ResourceClaim was created for, or an empty string."""
     if claim.metadata.annotations.get(EXTENDED_RESOURCE_CLAIM_ANNOTATION) != "true":
         return ""
@@ -85,9 +83,7 @@ def extended_resource_claim_pod_name(claim: "ResourceClaim") -> str:
     return owner.name if owner is not None and (owner.api_version, owner.kind) == ("v1", "Pod") else ""
 
 
-def is_pod_extended_resource_claim(
-    claim: "ResourceClaim", pod: "Pod", others: Iterable["ResourceClaim"]
-) -> bool:
+def is_pod_extended_resource_claim(claim: ResourceClaim, pod: Pod, others: Iterable[ResourceClaim]) -> bool:
     """Returns whether ``claim`` provides the pod's extended resources."""
     if not is_controlled_by(claim, pod):
         return False
@@ -102,5 +98,5 @@ def is_pod_extended_resource_claim(
     )
 
 
-def _creation_order_key(claim: "ResourceClaim") -> tuple[str, str]:
+def _creation_order_key(claim: ResourceClaim) -> tuple[str, str]:
     return claim.metadata.creation_timestamp or "", claim.metadata.name

@@ -64,19 +64,21 @@ _HARMLESS_GATES: Final = (
     *("CloudController*", "CPUManager*", "TopologyManager*", "KubeletInUserNamespace", "NodeSwap"),
 )
 """Patterns of the gates without effect that change only how a component works inside, or how it uses its machine."""
-_STAGE_SWITCHES: Final = {"AllAlpha": "alpha", "AllBeta": "beta"}
+_STAGE_SWITCHES: Final = frozendict({"AllAlpha": "alpha", "AllBeta": "beta"})
 """These gates switch all alpha or all beta gates at once. A gate's own setting takes precedence."""
-_DEPENDENCIES: Final = {
-    "CompositePodGroup": ("GenericWorkload", "TopologyAwareWorkloadScheduling"),
-    "DRADeviceCompatibilityGroups": ("DRAPartitionableDevices",),
-    "DRAWorkloadResourceClaims": ("GenericWorkload",),
-    "GangScheduling": ("GenericWorkload",),
-    "InPlacePodVerticalScalingMemoryBackedVolumes": ("NodeDeclaredFeatures",),
-    "PodGroupPreemptionPolicy": ("GenericWorkload",),
-    "TopologyAwareWorkloadScheduling": ("GenericWorkload",),
-    "WorkloadAwarePreemption": ("GangScheduling",),
-    "WorkloadWithJob": ("GenericWorkload",),
-}
+_DEPENDENCIES: Final = frozendict(
+    {
+        "CompositePodGroup": ("GenericWorkload", "TopologyAwareWorkloadScheduling"),
+        "DRADeviceCompatibilityGroups": ("DRAPartitionableDevices",),
+        "DRAWorkloadResourceClaims": ("GenericWorkload",),
+        "GangScheduling": ("GenericWorkload",),
+        "InPlacePodVerticalScalingMemoryBackedVolumes": ("NodeDeclaredFeatures",),
+        "PodGroupPreemptionPolicy": ("GenericWorkload",),
+        "TopologyAwareWorkloadScheduling": ("GenericWorkload",),
+        "WorkloadAwarePreemption": ("GangScheduling",),
+        "WorkloadWithJob": ("GenericWorkload",),
+    }
+)
 """Maps a feature gate to the gates that it requires. Upstream has more such dependencies."""
 
 
@@ -274,12 +276,14 @@ def fields_added_after_version(version: str) -> frozenset[str]:
     )
 
 
-_CEL_FUNCTIONS: Final = {
-    "AuthorizeWithSelectors": ("fieldSelector", "labelSelector"),
-    # Kubernetes allows a function one release after adding it.
-    "1.34": ("isSemver", "semver"),
-    "1.35": ("@sortByAssociatedKeys", "distinct", "flatten", "lists.range", "reverse", "slice", "sort"),
-}
+_CEL_FUNCTIONS: Final = frozendict(
+    {
+        "AuthorizeWithSelectors": ("fieldSelector", "labelSelector"),
+        # Kubernetes allows a function one release after adding it.
+        "1.34": ("isSemver", "semver"),
+        "1.35": ("@sortByAssociatedKeys", "distinct", "flatten", "lists.range", "reverse", "slice", "sort"),
+    }
+)
 """The CEL functions that new expressions may use only with a given feature gate, or from a given release on.
 """
 

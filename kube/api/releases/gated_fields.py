@@ -22,7 +22,7 @@ _MAX_NESTING: Final = 2
 """How deep to search a recursive type for feature-gated fields. Valid CompositePodGroup templates nest no
 deeper.
 """
-_UNGATED_VALUES: Final = {"core/v1.SecurityContext.procMount": "Default"}
+_UNGATED_VALUES: Final = frozendict({"core/v1.SecurityContext.procMount": "Default"})
 """Maps a feature-gated field to the value that it is reset to, instead of being cleared, when its gate is off."""
 
 
@@ -36,7 +36,7 @@ class _FieldNode(Struct, frozen=True):
     default: Any
     container: str
     """The container type of the field: ``[]`` for a list, ``map`` for a map, or "" for a single struct."""
-    inner: tuple["_FieldNode", ...]
+    inner: tuple[_FieldNode, ...]
 
 
 def _build_field_tree(

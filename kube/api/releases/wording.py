@@ -66,7 +66,7 @@ _WARNINGS_ADDED_BY_RELEASE: Final = (
     ("1.34", "unrecognized format "),
 )
 """Pairs of (Kubernetes version or feature gate, substring of a warning that it introduced)."""
-_REASONS: Final = {"Invalid value": "FieldValueInvalid", "Required value": "FieldValueRequired", "Forbidden": "FieldValueForbidden"}  # fmt: skip
+_REASONS: Final = frozendict({"Invalid value": "FieldValueInvalid", "Required value": "FieldValueRequired", "Forbidden": "FieldValueForbidden"})  # fmt: skip
 _NON_STANDARD_IP_WARNING_RE: Final = re.compile(
     r'(non-standard (?:IP address|CIDR value) "[^"]*") is invalid'
 )

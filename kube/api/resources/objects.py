@@ -21,6 +21,8 @@ from kube.apimachinery.managedfields.updater import MissingVersionError
 from kube.apimachinery.patch.strategic import PatchSchema
 from kube.apimachinery.serializer import IGNORE, DecodeError, DecodeResult, decode, decode_strict, encode
 from kube.base.concurrency.cost import sort_in_chunks
+lazy from kube.api.conversion.convert import convert_api_version
+lazy from kube.api.go_types import format_type_mismatch
 
 StructType = type[Struct]
 
@@ -80,8 +82,6 @@ class ObjectHandler:
 
     def convert_to_handler_version(self, obj: Any) -> Any:
         """Converts ``obj`` to this handler's API version. Raises LookupError if there is no conversion."""
-        from kube.api.conversion.convert import convert_api_version  # noqa: PLC0415  # lazy import: imports API types
-
         return convert_api_version(obj, self.type)
 
     def decode(self, data: bytes) -> Any:
@@ -142,13 +142,13 @@ class ObjectHandler:
     def to_json_tree(self, obj: Any) -> JsonTree:
         return parse_json(encode(obj))
 
-    def handler_for_unserved_version(self, api_version: str) -> "ObjectHandler":
+    def handler_for_unserved_version(self, api_version: str) -> ObjectHandler:
         """Returns the ``ObjectHandler`` for an API version that is not served but still appears in
         managedFields. Raises MissingVersionError or RemovedVersionError.
         """
         raise MissingVersionError(api_version)
 
-    def with_target_api_version(self, tree: JsonTree, source: "ObjectHandler") -> JsonTree:
+    def with_target_api_version(self, tree: JsonTree, source: ObjectHandler) -> JsonTree:
         """Converts a JSON tree from the version of ``source`` to this version, without applying defaults."""
         return self.to_json_tree(self.convert_to_handler_version(source.decode(encode(tree))))
 
@@ -166,8 +166,6 @@ def _reword_error_with_go_types(error: DecodeError) -> DecodeError:
     """Rewrites a decode error to use Go's type names, such as ``v1.RestartPolicy`` instead of ``string``."""
     if error.mismatch is None:
         return error
-    from kube.api.go_types import format_type_mismatch  # noqa: PLC0415  # lazy import: only for this message
-
     return DecodeError(format_type_mismatch(error.mismatch), error.mismatch)
 
 

@@ -2,16 +2,15 @@
 
 from base64 import b64encode
 from hashlib import sha256
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 from msgspec import Struct, json
 
 from kube.api.resources.objects import ObjectHandler, StructType, get_object_handler
 from kube.api.resources.selectable import SelectableField
-
-if TYPE_CHECKING:
-    from kube.api.json_schema.builder import SchemaBuilder
-    from kube.api.printers.columns import TablePrinter
+lazy from kube.api.json_schema.builder import SchemaBuilder
+lazy from kube.api.printers.columns import TablePrinter
+lazy from kube.api.printers.registry import printer_for
 
 Method = Literal["GET", "PUT", "POST", "PATCH", "DELETE", "HEAD", "OPTIONS"]
 GarbageCollection = Literal["DeleteDependents", "OrphanDependents", "Unsupported"]
@@ -184,10 +183,8 @@ class Resource(Struct, frozen=True, kw_only=True):
         return get_object_handler(self.type_reference).type
 
     @property
-    def printer(self) -> "TablePrinter":
+    def printer(self) -> TablePrinter:
         """The table printer for ``kubectl get``. Custom resources override this."""
-        from kube.api.printers.registry import printer_for  # noqa: PLC0415  # lazy import: imports API types
-
         return printer_for(self.group, self.kind)
 
     @property
@@ -195,7 +192,7 @@ class Resource(Struct, frozen=True, kw_only=True):
         """A value that changes whenever the resource's OpenAPI documents would change."""
         return json.encode(self)
 
-    def build_openapi_schema(self, _: "SchemaBuilder") -> dict[str, Any]:
+    def build_openapi_schema(self, _: SchemaBuilder) -> dict[str, Any]:
         """Returns the OpenAPI schema of a custom resource. The schemas of built-in kinds are built from
         ``fields.tsv`` instead.
         """

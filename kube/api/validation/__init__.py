@@ -7,18 +7,14 @@ Every function is pure and expects a defaulted object. It reports errors to the 
 ``kube.api.validation_base.field``). Checks that depend on other objects belong to admission and the registry.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from importlib import import_module
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kube.api.validation.rules import KindValidators
 from kube.api.validation_base.field import collect_errors
-
-if TYPE_CHECKING:
-    from kube.apimachinery.field import FieldError
+lazy from kube.apimachinery.field import FieldError
 
 __all__ = ["KindValidators", "collect_errors", "get_validators_for_type", "validate", "validate_update"]
 

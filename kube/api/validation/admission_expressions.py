@@ -1,17 +1,11 @@
 """Validates the CEL expressions of a webhook or policy."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+lazy from collections.abc import Sequence
 
 from kube.api.releases.features import unavailable_cel_functions
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from kube.api.admission.expressions import AdmissionCelCompiler, CompiledExpression
-    from kube.api.validation_base.field import Field
-    from kube.cel.types import Type
+lazy from kube.api.admission.expressions import AdmissionCelCompiler, CompiledExpression
+lazy from kube.api.validation_base.field import Field
+lazy from kube.cel.types import Type
 
 
 class ExpressionValidator:
@@ -26,8 +20,6 @@ class ExpressionValidator:
 
     def _get_compiler(self, field: Field) -> AdmissionCelCompiler:
         # Imported here because the CEL compiler takes 50 ms, and most webhooks have no expressions.
-        from kube.api.admission.expressions import AdmissionCelCompiler  # noqa: PLC0415
-
         if self._cached_compiler is None:
             self._cached_compiler = AdmissionCelCompiler(
                 params=self._params,

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/admissionregistration/validation, KEP-3488.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final

@@ -4,8 +4,6 @@ webhook's address.
 Source of the semantics: pkg/apis/admissionregistration/validation, k8s.io/apiserver/pkg/util/webhook (validation.go).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

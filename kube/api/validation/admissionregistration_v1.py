@@ -1,7 +1,5 @@
 """Maps each webhook configuration and admission policy type to its validation rules."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -26,27 +24,29 @@ def _with_reserved_name_check(validate: Create) -> Create:
     return validate_with_name
 
 
-RULES: Final[Mapping[type, KindValidators]] = {
-    admission.MutatingAdmissionPolicy: KindValidators(
-        _with_reserved_name_check(mutating_policy.validate_policy), mutating_policy.validate_policy_update
-    ),
-    admission.MutatingAdmissionPolicyBinding: KindValidators(
-        _with_reserved_name_check(mutating_policy.validate_binding),
-        make_update_validator_from_create(mutating_policy.validate_binding, any_finalizer=True),
-    ),
-    admission.MutatingWebhookConfiguration: KindValidators(
-        _with_reserved_name_check(webhooks.validate_configuration), webhooks.validate_configuration_update
-    ),
-    admission.ValidatingAdmissionPolicy: KindValidators(
-        _with_reserved_name_check(admission_policy.validate_policy),
-        admission_policy.validate_policy_update,
-        {"status": admission_policy.validate_policy_status_update},
-    ),
-    admission.ValidatingAdmissionPolicyBinding: KindValidators(
-        _with_reserved_name_check(admission_policy.validate_binding),
-        make_update_validator_from_create(admission_policy.validate_binding, any_finalizer=True),
-    ),
-    admission.ValidatingWebhookConfiguration: KindValidators(
-        _with_reserved_name_check(webhooks.validate_configuration), webhooks.validate_configuration_update
-    ),
-}
+RULES: Final[Mapping[type, KindValidators]] = frozendict(
+    {
+        admission.MutatingAdmissionPolicy: KindValidators(
+            _with_reserved_name_check(mutating_policy.validate_policy), mutating_policy.validate_policy_update
+        ),
+        admission.MutatingAdmissionPolicyBinding: KindValidators(
+            _with_reserved_name_check(mutating_policy.validate_binding),
+            make_update_validator_from_create(mutating_policy.validate_binding, any_finalizer=True),
+        ),
+        admission.MutatingWebhookConfiguration: KindValidators(
+            _with_reserved_name_check(webhooks.validate_configuration), webhooks.validate_configuration_update
+        ),
+        admission.ValidatingAdmissionPolicy: KindValidators(
+            _with_reserved_name_check(admission_policy.validate_policy),
+            admission_policy.validate_policy_update,
+            {"status": admission_policy.validate_policy_status_update},
+        ),
+        admission.ValidatingAdmissionPolicyBinding: KindValidators(
+            _with_reserved_name_check(admission_policy.validate_binding),
+            make_update_validator_from_create(admission_policy.validate_binding, any_finalizer=True),
+        ),
+        admission.ValidatingWebhookConfiguration: KindValidators(
+            _with_reserved_name_check(webhooks.validate_configuration), webhooks.validate_configuration_update
+        ),
+    }
+)

@@ -3,8 +3,6 @@
 Source of the semantics: apiextensions-apiserver's pkg/apis/apiextensions/validation; KEP-95, KEP-598.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 
@@ -191,10 +189,12 @@ def _validate_conversion(conversion: apiextensions_v1.CustomResourceConversion, 
         versions.forbidden(_WEBHOOK_ONLY_MESSAGE)
 
 
-RULES: Final[Mapping[type, KindValidators]] = {
-    apiextensions_v1.CustomResourceDefinition: KindValidators(
-        validate_crd,
-        validate_crd_update,
-        {"status": validate_crd_status_update},
-    ),
-}
+RULES: Final[Mapping[type, KindValidators]] = frozendict(
+    {
+        apiextensions_v1.CustomResourceDefinition: KindValidators(
+            validate_crd,
+            validate_crd_update,
+            {"status": validate_crd_status_update},
+        ),
+    }
+)

@@ -3,8 +3,6 @@
 Source of the semantics: kube-aggregator's pkg/apis/apiregistration/validation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -80,10 +78,12 @@ def validate_api_service_status_update(new: APIService, old: APIService, field: 
             at.child("status").add_not_supported_error(condition.status, _STATUSES)
 
 
-RULES: Final[Mapping[type, KindValidators]] = {
-    APIService: KindValidators(
-        validate_api_service,
-        make_update_validator_from_create(validate_api_service, any_finalizer=True),
-        {"status": validate_api_service_status_update},
-    ),
-}
+RULES: Final[Mapping[type, KindValidators]] = frozendict(
+    {
+        APIService: KindValidators(
+            validate_api_service,
+            make_update_validator_from_create(validate_api_service, any_finalizer=True),
+            {"status": validate_api_service_status_update},
+        ),
+    }
+)

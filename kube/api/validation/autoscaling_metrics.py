@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/autoscaling/validation, KEP-1610 (container resources).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -102,13 +100,15 @@ def _validate_target(target: autoscaling_v2.MetricTarget, field: Field) -> None:
         field.child("averageUtilization").report_invalid(utilization, "must be greater than 0")
 
 
-_SOURCES: Final[Mapping[str, tuple[str, Validator]]] = {
-    "Object": ("object", _validate_object_metric),
-    "External": ("external", _validate_external_metric),
-    "Pods": ("pods", _validate_pods_metric),
-    "Resource": ("resource", _validate_resource_metric),
-    "ContainerResource": ("container_resource", _validate_container_resource),
-}
+_SOURCES: Final[Mapping[str, tuple[str, Validator]]] = frozendict(
+    {
+        "Object": ("object", _validate_object_metric),
+        "External": ("external", _validate_external_metric),
+        "Pods": ("pods", _validate_pods_metric),
+        "Resource": ("resource", _validate_resource_metric),
+        "ContainerResource": ("container_resource", _validate_container_resource),
+    }
+)
 """Maps each metric type to its source attribute and validator, in upstream's order."""
 
 

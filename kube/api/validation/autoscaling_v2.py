@@ -4,8 +4,6 @@ Source of the semantics: pkg/apis/autoscaling/validation; KEP-853 (behavior), KE
 KEP-4951 (tolerance).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 
@@ -129,8 +127,10 @@ def validate_autoscaler_status_update(
     field.child("status").check_non_negative_attributes(new.status, "current_replicas", "desired_replicas")
 
 
-RULES: Final[Mapping[type, KindValidators]] = {
-    autoscaling_v2.HorizontalPodAutoscaler: KindValidators(
-        validate_autoscaler, validate_autoscaler_update, {"status": validate_autoscaler_status_update}
-    ),
-}
+RULES: Final[Mapping[type, KindValidators]] = frozendict(
+    {
+        autoscaling_v2.HorizontalPodAutoscaler: KindValidators(
+            validate_autoscaler, validate_autoscaler_update, {"status": validate_autoscaler_status_update}
+        ),
+    }
+)

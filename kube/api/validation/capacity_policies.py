@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/resource/validation (validation.go); KEP-5075.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Final
 

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/certificates/validation, KEP-1513.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Final
@@ -182,19 +180,21 @@ def _validate_conditions_unchanged(new: Conditions, old: Conditions, kind: str, 
         )
 
 
-RULES: Final[Mapping[type, KindValidators]] = {
-    CertificateSigningRequest: KindValidators(
-        validate_request,
-        _validate_update,
-        {
-            "status": partial(_validate_update, certificate=True),
-            "approval": partial(_validate_update, approval=True),
-        },
-    ),
-    ClusterTrustBundle: KindValidators(trust_bundle.validate_bundle, trust_bundle.validate_bundle_update),
-    PodCertificateRequest: KindValidators(
-        pod_certificate_request.validate_request,
-        pod_certificate_request.validate_request_update,
-        {"status": pod_certificate_request.validate_status_update},
-    ),
-}
+RULES: Final[Mapping[type, KindValidators]] = frozendict(
+    {
+        CertificateSigningRequest: KindValidators(
+            validate_request,
+            _validate_update,
+            {
+                "status": partial(_validate_update, certificate=True),
+                "approval": partial(_validate_update, approval=True),
+            },
+        ),
+        ClusterTrustBundle: KindValidators(trust_bundle.validate_bundle, trust_bundle.validate_bundle_update),
+        PodCertificateRequest: KindValidators(
+            pod_certificate_request.validate_request,
+            pod_certificate_request.validate_request_update,
+            {"status": pod_certificate_request.validate_status_update},
+        ),
+    }
+)

@@ -1,7 +1,5 @@
 """Validators for ports, paths and IP addresses, shared by many kinds."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Callable, Iterable

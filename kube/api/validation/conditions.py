@@ -3,8 +3,6 @@
 Source of the semantics: k8s.io/apimachinery/pkg/apis/meta/v1/validation (ValidateConditions), KEP-1623.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final

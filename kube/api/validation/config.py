@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation; the API pages "ConfigMaps" and "Secrets"; KEP-1412 (immutable).
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Final
@@ -22,10 +20,12 @@ _COST_PER_KEY: Final = 20
 """The estimated CPU time to validate one key, in the units of `kube.base.concurrency.cost`."""
 
 _IMMUTABLE: Final = "field is immutable when `immutable` is set"
-_JSON_KEY_BY_SECRET_TYPE: Final = {
-    "kubernetes.io/dockercfg": ".dockercfg",
-    "kubernetes.io/dockerconfigjson": ".dockerconfigjson",
-}
+_JSON_KEY_BY_SECRET_TYPE: Final = frozendict(
+    {
+        "kubernetes.io/dockercfg": ".dockercfg",
+        "kubernetes.io/dockerconfigjson": ".dockerconfigjson",
+    }
+)
 
 
 def validate_config_map(config_map: ConfigMap, field: Field) -> None:
@@ -99,7 +99,9 @@ def _validate_json(secret: Secret, key: str, field: Field) -> None:
         field.key(key).report_invalid("<secret contents redacted>", fault)
 
 
-_GO_JSON_TYPE_NAMES: Final = {str: "string", bool: "bool", int: "number", float: "number", list: "array"}
+_GO_JSON_TYPE_NAMES: Final = frozendict(
+    {str: "string", bool: "bool", int: "number", float: "number", list: "array"}
+)
 
 
 def _json_object_error(content: bytes) -> str:

@@ -4,8 +4,6 @@ Source of the semantics: pkg/apis/core/validation; KEP-4680 (resource health), K
 (extended resources).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ Source of the semantics: pkg/apis/core/validation; KEP-753 (sidecars), KEP-277 (
 (resize policies), KEP-5307 (restart rules).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/coordination/validation, KEP-4355 (strategies).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -43,4 +41,6 @@ def _validate_spec(spec: LeaseSpec, field: Field) -> None:
         field.child("preferredHolder").forbidden("may only be specified if `strategy` is defined")
 
 
-RULES: Final[Mapping[type, KindValidators]] = {Lease: KindValidators(validate_lease, validate_lease_update)}
+RULES: Final[Mapping[type, KindValidators]] = frozendict(
+    {Lease: KindValidators(validate_lease, validate_lease_update)}
+)

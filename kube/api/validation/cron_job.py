@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/batch/validation; KEP-3140 (time zones); the IANA's page on names of time zones.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

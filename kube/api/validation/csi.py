@@ -4,8 +4,6 @@ Source of the semantics: pkg/apis/storage/validation; KEP-2047 (token requests),
 allocatable count).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

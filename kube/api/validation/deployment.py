@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/apps/validation, pkg/registry/apps/{deployment,replicaset}/strategy.go.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from kube.api.types import apps_v1

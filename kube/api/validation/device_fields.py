@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/resource/validation (validation.go); KEP-4381.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Hashable, Sequence
 from typing import Any, Final

@@ -3,8 +3,6 @@
 Source of the semantics: k8s.io/dynamic-resource-allocation/cel (compile.go); KEP-4381.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache
 from typing import Any, Final

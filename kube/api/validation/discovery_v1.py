@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/discovery/validation, KEP-752, KEP-2433 (hints).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 
@@ -153,6 +151,6 @@ def _validate_ports(ports: Sequence[discovery_v1.EndpointPort], field: Field) ->
         at.check_attributes_if_set(port, app_protocol=names.check_label_key)
 
 
-RULES: Final[Mapping[type, KindValidators]] = {
-    discovery_v1.EndpointSlice: KindValidators(validate_endpoint_slice, validate_endpoint_slice_update)
-}
+RULES: Final[Mapping[type, KindValidators]] = frozendict(
+    {discovery_v1.EndpointSlice: KindValidators(validate_endpoint_slice, validate_endpoint_slice_update)}
+)

@@ -3,8 +3,6 @@
 Source of the semantics: k8s.io/apimachinery/pkg/util/validation (IsDomainPrefixedPath).
 """
 
-from __future__ import annotations
-
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
 

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation.
 """
 
-from __future__ import annotations
-
 from kube.api.types.core_v1 import EndpointAddress, EndpointPort, Endpoints
 from kube.api.validation import checks
 from kube.api.validation.containers import PROTOCOLS

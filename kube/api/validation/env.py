@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation, KEP-4369 (names), KEP-3721 (env files).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final

@@ -5,8 +5,6 @@ Both core/v1 and events.k8s.io/v1 write the same stored kind, and the newer API 
 Source of the semantics: pkg/apis/core/validation (events.go), KEP-383.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from kube.api.types.core_v1 import Event

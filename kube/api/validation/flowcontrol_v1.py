@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/flowcontrol/validation, KEP-1040 (priority and fairness; shuffle sharding).
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
@@ -254,15 +252,17 @@ def _validate_queuing(queuing: flowcontrol_v1.QueuingConfiguration, field: Field
         at.report_invalid(hand, detail)
 
 
-RULES: Final[Mapping[type, KindValidators]] = {
-    flowcontrol_v1.FlowSchema: KindValidators(
-        validate_flow_schema,
-        make_update_validator_from_create(validate_flow_schema),
-        {"status": validate_status_update},
-    ),
-    flowcontrol_v1.PriorityLevelConfiguration: KindValidators(
-        validate_priority_level,
-        make_update_validator_from_create(validate_priority_level),
-        {"status": validate_status_update},
-    ),
-}
+RULES: Final[Mapping[type, KindValidators]] = frozendict(
+    {
+        flowcontrol_v1.FlowSchema: KindValidators(
+            validate_flow_schema,
+            make_update_validator_from_create(validate_flow_schema),
+            {"status": validate_status_update},
+        ),
+        flowcontrol_v1.PriorityLevelConfiguration: KindValidators(
+            validate_priority_level,
+            make_update_validator_from_create(validate_priority_level),
+            {"status": validate_status_update},
+        ),
+    }
+)

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/networking/validation, KEP-1453, KEP-2365 (namespaced parameters).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

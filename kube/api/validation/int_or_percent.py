@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/apps/validation (ValidatePositiveIntOrPercent, IsNotMoreThan100Percent).
 """
 
-from __future__ import annotations
-
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
 

@@ -4,8 +4,6 @@ Source of the semantics: pkg/apis/batch/validation, pkg/registry/batch/job/strat
 change while a job is suspended), KEP-3715 (elastic indexed jobs), KEP-3850, KEP-4368 (managedBy).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec.structs import replace

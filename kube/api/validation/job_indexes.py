@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/batch/validation, KEP-2214 (indexed jobs), KEP-3850 (backoff per index).
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

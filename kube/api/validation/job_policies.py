@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/batch/validation; KEP-3329, KEP-3998, KEP-3939.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

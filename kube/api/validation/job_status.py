@@ -6,8 +6,6 @@ Source of the semantics: pkg/apis/batch/validation, pkg/registry/batch/job/strat
 (getStatusValidationOptions).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
@@ -35,21 +33,23 @@ def is_finished(status: JobStatus) -> bool:
     return is_condition_true(status, _COMPLETE) or is_condition_true(status, _FAILED)
 
 
-_TRACKED_FIELDS: Final[Mapping[str, Callable[[JobStatus], Any]]] = {
-    "finished": is_finished,
-    "complete": lambda status: is_condition_true(status, _COMPLETE),
-    "failed": lambda status: is_condition_true(status, _FAILED),
-    "failure target": lambda status: is_condition_true(status, _FAILURE_TARGET),
-    "criteria met": lambda status: is_condition_true(status, _CRITERIA_MET),
-    "completed indexes": lambda status: status.completed_indexes,
-    "failed indexes": lambda status: status.failed_indexes,
-    "active": lambda status: status.active,
-    "ready": lambda status: status.ready,
-    "terminating": lambda status: status.terminating,
-    "start": lambda status: status.start_time,
-    "completion": lambda status: status.completion_time,
-    "uncounted": lambda status: status.uncounted_terminated_pods,
-}
+_TRACKED_FIELDS: Final[Mapping[str, Callable[[JobStatus], Any]]] = frozendict(
+    {
+        "finished": is_finished,
+        "complete": lambda status: is_condition_true(status, _COMPLETE),
+        "failed": lambda status: is_condition_true(status, _FAILED),
+        "failure target": lambda status: is_condition_true(status, _FAILURE_TARGET),
+        "criteria met": lambda status: is_condition_true(status, _CRITERIA_MET),
+        "completed indexes": lambda status: status.completed_indexes,
+        "failed indexes": lambda status: status.failed_indexes,
+        "active": lambda status: status.active,
+        "ready": lambda status: status.ready,
+        "terminating": lambda status: status.terminating,
+        "start": lambda status: status.start_time,
+        "completion": lambda status: status.completion_time,
+        "uncounted": lambda status: status.uncounted_terminated_pods,
+    }
+)
 
 
 def validate_job_status_update(new: Job, old: Job, field: Field) -> None:

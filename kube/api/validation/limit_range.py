@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation; the API page "Limit Ranges".
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/admissionregistration/validation, KEP-3962.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from kube.api.types import admissionregistration_v1 as admission
@@ -15,7 +13,7 @@ from kube.api.validation_base.metadata import validate_object_meta, validate_obj
 from kube.apimachinery import names
 
 _REINVOCATION_POLICIES: Final = ("IfNeeded", "Never")
-_PATCH_TYPES: Final = {"ApplyConfiguration": "applyConfiguration", "JSONPatch": "jsonPatch"}
+_PATCH_TYPES: Final = frozendict({"ApplyConfiguration": "applyConfiguration", "JSONPatch": "jsonPatch"})
 
 
 def validate_policy(policy: admission.MutatingAdmissionPolicy, field: Field) -> None:

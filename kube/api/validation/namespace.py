@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation; the API page "Namespaces".
 """
 
-from __future__ import annotations
-
 from kube.api.types.core_v1 import Namespace
 from kube.api.validation_base import metadata
 from kube.api.validation_base.field import Field

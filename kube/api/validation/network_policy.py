@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/networking/validation, KEP-2079 (endPort), KEP-4858 (strict CIDRs).
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Sequence
 from typing import Final

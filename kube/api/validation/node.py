@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation; the API page "Nodes".
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final

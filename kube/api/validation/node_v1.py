@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/node/validation, KEP-585, KEP-688 (overhead).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -47,9 +45,11 @@ def validate_runtime_class_update(new: RuntimeClass, old: RuntimeClass, field: F
     field.check_immutable(new, old, "handler")
 
 
-RULES: Final[Mapping[type, KindValidators]] = {
-    RuntimeClass: KindValidators(
-        validate_runtime_class,
-        chain_create_and_update_validators(validate_runtime_class, validate_runtime_class_update),
-    )
-}
+RULES: Final[Mapping[type, KindValidators]] = frozendict(
+    {
+        RuntimeClass: KindValidators(
+            validate_runtime_class,
+            chain_create_and_update_validators(validate_runtime_class, validate_runtime_class_update),
+        )
+    }
+)

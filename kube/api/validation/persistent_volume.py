@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation; the API page "Persistent Volumes"; KEP-3751.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -33,19 +31,23 @@ _SOURCES: Final = (
 """The volume sources, in upstream's order. The order matters because only the first source that is set gets
 validated.
 """
-_VALIDATORS: Final[Mapping[str, checks.Validator]] = {
-    **volume_sources.SHARED_VALIDATORS,
-    "local": volume_sources.validate_local_volume_source,
-    "csi": volume_sources.validate_persistent_csi,
-}
+_VALIDATORS: Final[Mapping[str, checks.Validator]] = frozendict(
+    {
+        **volume_sources.SHARED_VALIDATORS,
+        "local": volume_sources.validate_local_volume_source,
+        "csi": volume_sources.validate_persistent_csi,
+    }
+)
 
-_BETA_LABELS: Final[Mapping[str, str]] = {
-    "failure-domain.beta.kubernetes.io/zone": "topology.kubernetes.io/zone",
-    "failure-domain.beta.kubernetes.io/region": "topology.kubernetes.io/region",
-    "beta.kubernetes.io/os": "kubernetes.io/os",
-    "beta.kubernetes.io/arch": "kubernetes.io/arch",
-    "beta.kubernetes.io/instance-type": "node.kubernetes.io/instance-type",
-}
+_BETA_LABELS: Final[Mapping[str, str]] = frozendict(
+    {
+        "failure-domain.beta.kubernetes.io/zone": "topology.kubernetes.io/zone",
+        "failure-domain.beta.kubernetes.io/region": "topology.kubernetes.io/region",
+        "beta.kubernetes.io/os": "kubernetes.io/os",
+        "beta.kubernetes.io/arch": "kubernetes.io/arch",
+        "beta.kubernetes.io/instance-type": "node.kubernetes.io/instance-type",
+    }
+)
 
 
 def validate_persistent_volume(volume: v1.PersistentVolume, field: Field) -> None:

@@ -4,8 +4,6 @@ Source of the semantics: pkg/apis/core/validation, KEP-1790 (recovery from a fai
 attributes classes).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from operator import attrgetter
 from typing import Final

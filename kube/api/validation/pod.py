@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation; KEP-277 (ephemeral containers), KEP-3838 (gated pods).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation, KEP-2255 (deletion cost).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from kube.api.helpers.pods import DELETION_COST_ANNOTATION, MIRROR_POD_ANNOTATION, deletion_cost

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation, KEP-1287, KEP-5419 (pod level).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation; the API page "Pod".
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 

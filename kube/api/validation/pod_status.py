@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation; KEP-753 (sidecars).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Final
 

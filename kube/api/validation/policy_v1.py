@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/policy/validation, KEP-85, KEP-3017 (unhealthyPodEvictionPolicy).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -58,8 +56,10 @@ def validate_pdb_status_update(new: PodDisruptionBudget, old: PodDisruptionBudge
     _validate_metadata_update(new, old, field)
 
 
-RULES: Final[Mapping[type, KindValidators]] = {
-    PodDisruptionBudget: KindValidators(
-        validate_pdb, validate_pdb_update, {"status": validate_pdb_status_update}
-    ),
-}
+RULES: Final[Mapping[type, KindValidators]] = frozendict(
+    {
+        PodDisruptionBudget: KindValidators(
+            validate_pdb, validate_pdb_update, {"status": validate_pdb_status_update}
+        ),
+    }
+)

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation, KEP-3960 (sleep), KEP-4960 (stop signals).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from kube.api.types import core_v1 as v1

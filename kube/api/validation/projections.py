@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation; the API page "Projected Volumes"; KEP-3257, KEP-4317.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from kube.api.types import core_v1 as v1

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/rbac/validation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 
@@ -121,13 +119,15 @@ def _validate_subject(subject: rbac_v1.Subject, namespaced: bool, field: Field) 
             )
 
 
-RULES: Final[Mapping[type, KindValidators]] = {
-    rbac_v1.ClusterRole: KindValidators(
-        validate_role, chain_create_and_update_validators(validate_role, validate_metadata_only)
-    ),
-    rbac_v1.ClusterRoleBinding: KindValidators(validate_binding, validate_binding_update),
-    rbac_v1.Role: KindValidators(
-        validate_role, chain_create_and_update_validators(validate_role, validate_metadata_only)
-    ),
-    rbac_v1.RoleBinding: KindValidators(validate_binding, validate_binding_update),
-}
+RULES: Final[Mapping[type, KindValidators]] = frozendict(
+    {
+        rbac_v1.ClusterRole: KindValidators(
+            validate_role, chain_create_and_update_validators(validate_role, validate_metadata_only)
+        ),
+        rbac_v1.ClusterRoleBinding: KindValidators(validate_binding, validate_binding_update),
+        rbac_v1.Role: KindValidators(
+            validate_role, chain_create_and_update_validators(validate_role, validate_metadata_only)
+        ),
+        rbac_v1.RoleBinding: KindValidators(validate_binding, validate_binding_update),
+    }
+)

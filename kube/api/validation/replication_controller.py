@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation.
 """
 
-from __future__ import annotations
-
 from kube.api.types import core_v1 as v1
 from kube.api.validation.pod_spec import validate_pod_template_spec
 from kube.api.validation.workload import (

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation; the API page "Resource Quotas"; KEP-3751 (attributes classes).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 
@@ -25,15 +23,17 @@ _COMPUTE_RESOURCES: Final = frozenset(
     {"cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"}
 )
 _PVC_RESOURCES: Final = frozenset({"persistentvolumeclaims", "requests.storage"})
-_RESOURCES_BY_SCOPE: Final[Mapping[str, frozenset[str]]] = {
-    "Terminating": _POD_COUNT | _COMPUTE_RESOURCES,
-    "NotTerminating": _POD_COUNT | _COMPUTE_RESOURCES,
-    "NotBestEffort": _POD_COUNT | _COMPUTE_RESOURCES,
-    "PriorityClass": _POD_COUNT | _COMPUTE_RESOURCES,
-    "CrossNamespacePodAffinity": _POD_COUNT | _COMPUTE_RESOURCES,
-    "BestEffort": _POD_COUNT,
-    "VolumeAttributesClass": _PVC_RESOURCES,
-}
+_RESOURCES_BY_SCOPE: Final[Mapping[str, frozenset[str]]] = frozendict(
+    {
+        "Terminating": _POD_COUNT | _COMPUTE_RESOURCES,
+        "NotTerminating": _POD_COUNT | _COMPUTE_RESOURCES,
+        "NotBestEffort": _POD_COUNT | _COMPUTE_RESOURCES,
+        "PriorityClass": _POD_COUNT | _COMPUTE_RESOURCES,
+        "CrossNamespacePodAffinity": _POD_COUNT | _COMPUTE_RESOURCES,
+        "BestEffort": _POD_COUNT,
+        "VolumeAttributesClass": _PVC_RESOURCES,
+    }
+)
 """Maps each scope to the resources that a quota with that scope can limit."""
 _SCOPES_REQUIRING_EXISTS: Final = (
     "BestEffort",

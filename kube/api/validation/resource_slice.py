@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/resource/validation (validation.go); KEP-4381, KEP-4815 (counters), KEP-5075 (shares).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
@@ -40,12 +38,14 @@ _MAX_VALUE_LENGTH: Final = 64
 _MAX_KEY_LENGTH: Final = 96
 _LIST_ATTRIBUTE_FIELDS: Final = ("ints", "bools", "strings", "versions")
 _NODE_SELECTION_FIELDS: Final = ("node_name", "node_selector", "all_nodes")
-_QUOTED_FIELD_NAMES: Final = {
-    "node_name": "`nodeName`",
-    "node_selector": "`nodeSelector`",
-    "all_nodes": "`allNodes`",
-    "per_device_node_selection": "`perDeviceNodeSelection`",
-}
+_QUOTED_FIELD_NAMES: Final = frozendict(
+    {
+        "node_name": "`nodeName`",
+        "node_selector": "`nodeSelector`",
+        "all_nodes": "`allNodes`",
+        "per_device_node_selection": "`perDeviceNodeSelection`",
+    }
+)
 _SLICE_NODES_REQUIRED: Final = (
     "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required"
 )

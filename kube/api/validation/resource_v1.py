@@ -1,7 +1,5 @@
 """Maps each resource.k8s.io/v1 (DRA) type to its validation rules."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -56,24 +54,26 @@ def validate_taint_rule_status(
     at.check_max_items(conditions, _MAX_CONDITIONS)
 
 
-RULES: Final[Mapping[type, KindValidators]] = {
-    resource_v1.DeviceClass: KindValidators(
-        validate_device_class, make_update_validator_from_create(validate_device_class)
-    ),
-    resource_v1.DeviceTaintRule: KindValidators(
-        validate_taint_rule,
-        make_update_validator_from_create(validate_taint_rule),
-        {"status": validate_taint_rule_status},
-    ),
-    resource_v1.ResourceClaim: KindValidators(
-        resource_claim.validate_claim,
-        resource_claim.validate_update,
-        {"status": resource_claim.validate_claim_status_update},
-    ),
-    resource_v1.ResourceClaimTemplate: KindValidators(
-        resource_claim.validate_template, resource_claim.validate_update
-    ),
-    resource_v1.ResourceSlice: KindValidators(
-        resource_slice.validate_slice, resource_slice.validate_slice_update
-    ),
-}
+RULES: Final[Mapping[type, KindValidators]] = frozendict(
+    {
+        resource_v1.DeviceClass: KindValidators(
+            validate_device_class, make_update_validator_from_create(validate_device_class)
+        ),
+        resource_v1.DeviceTaintRule: KindValidators(
+            validate_taint_rule,
+            make_update_validator_from_create(validate_taint_rule),
+            {"status": validate_taint_rule_status},
+        ),
+        resource_v1.ResourceClaim: KindValidators(
+            resource_claim.validate_claim,
+            resource_claim.validate_update,
+            {"status": resource_claim.validate_claim_status_update},
+        ),
+        resource_v1.ResourceClaimTemplate: KindValidators(
+            resource_claim.validate_template, resource_claim.validate_update
+        ),
+        resource_v1.ResourceSlice: KindValidators(
+            resource_slice.validate_slice, resource_slice.validate_slice_update
+        ),
+    }
+)

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation, the API page "Resource Management for Pods and Containers".
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Defines ``KindValidators``, which holds the validators of one kind, and helpers that build update validators."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

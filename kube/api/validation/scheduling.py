@@ -4,8 +4,6 @@ Source of the semantics: pkg/apis/core/validation; KEP-3521 (gates), KEP-3633 (m
 and Gt).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Final

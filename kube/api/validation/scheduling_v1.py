@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/scheduling/validation, pkg/apis/scheduling/v1/helpers.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -16,7 +14,9 @@ from kube.apimachinery import names
 
 HIGHEST_USER_PRIORITY: Final = 1_000_000_000
 SYSTEM_PREFIX: Final = "system-"
-SYSTEM_CLASSES: Final = {"system-node-critical": 2_000_001_000, "system-cluster-critical": 2_000_000_000}
+SYSTEM_CLASSES: Final = frozendict(
+    {"system-node-critical": 2_000_001_000, "system-cluster-critical": 2_000_000_000}
+)
 _POLICIES: Final = ("PreemptLowerPriority", "Never")
 
 
@@ -54,6 +54,6 @@ def validate_priority_class_update(new: PriorityClass, old: PriorityClass, field
     field.check_immutable(new, old, "preemption_policy")
 
 
-RULES: Final[Mapping[type, KindValidators]] = {
-    PriorityClass: KindValidators(validate_priority_class, validate_priority_class_update)
-}
+RULES: Final[Mapping[type, KindValidators]] = frozendict(
+    {PriorityClass: KindValidators(validate_priority_class, validate_priority_class_update)}
+)

@@ -4,8 +4,6 @@ Source of the semantics: the validation tags in k8s.io/api/scheduling/v1beta1, p
 pkg/apis/batch/validation; KEP-4671 (gang scheduling).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
@@ -296,9 +294,11 @@ def validate_job_scheduling_update(
     _check_immutable_fields(after, before, field)
 
 
-RULES: Final[Mapping[type, KindValidators]] = {
-    v1beta1.PodGroup: KindValidators(
-        validate_pod_group, validate_pod_group_update, {"status": validate_pod_group_status}
-    ),
-    v1beta1.Workload: KindValidators(validate_workload, validate_workload_update),
-}
+RULES: Final[Mapping[type, KindValidators]] = frozendict(
+    {
+        v1beta1.PodGroup: KindValidators(
+            validate_pod_group, validate_pod_group_update, {"status": validate_pod_group_status}
+        ),
+        v1beta1.Workload: KindValidators(validate_workload, validate_workload_update),
+    }
+)

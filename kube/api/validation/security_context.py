@@ -5,8 +5,6 @@ Privileged containers are allowed, as with ``--allow-privileged``.
 Source of the semantics: pkg/apis/core/validation; the API page "Configure a Security Context".
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

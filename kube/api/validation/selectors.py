@@ -3,8 +3,6 @@
 Source of the semantics: k8s.io/apimachinery/pkg/apis/meta/v1/validation and pkg/apis/core/validation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ Source of the semantics: pkg/apis/core/validation; the API page "Service"; KEP-5
 KEP-3015 (traffic distribution), KEP-1860 (IP mode).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/networking/validation, KEP-1880.
 """
 
-from __future__ import annotations
-
 from kube.api.types.networking_v1 import IPAddress, ParentReference, ServiceCIDR
 from kube.api.validation import checks
 from kube.api.validation_base.field import IMMUTABLE, Field

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation, KEP-563 (dual stack).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from kube.api.helpers.services import CLUSTER_IP_NONE, EXTERNAL_NAME

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/certificates/validation, KEP-3257.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -7,8 +7,6 @@ Source of the semantics: pkg/apis/apps/validation, pkg/registry/apps/statefulset
 KEP-1847, KEP-3335.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/storage/validation, pkg/apis/core/validation (topology selectors), KEP-3751.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

@@ -50,8 +50,10 @@ def _validate_status_update(new: StorageVersionMigration, old: StorageVersionMig
             at.report_invalid(conditions, f"{name} condition cannot be set to false once it is true")
 
 
-RULES: Final[Mapping[type, KindValidators]] = {
-    StorageVersionMigration: KindValidators(
-        _validate_migration, _validate_update, {"status": _validate_status_update}
-    ),
-}
+RULES: Final[Mapping[type, KindValidators]] = frozendict(
+    {
+        StorageVersionMigration: KindValidators(
+            _validate_migration, _validate_update, {"status": _validate_status_update}
+        ),
+    }
+)

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/storage/validation, pkg/registry/storage/volumeattachment/strategy.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation, KEP-3857 (recursive read-only mounts).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

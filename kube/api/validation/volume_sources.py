@@ -5,8 +5,6 @@ Most of these drivers are no longer part of Kubernetes, but the API still accept
 Source of the semantics: pkg/apis/core/validation.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Mapping
@@ -28,11 +26,13 @@ _HOST_PATH_TYPES: Final = (
     "Socket",
 )
 # These regexes are kept as strings, because they are rarely used and compiling them would slow down startup.
-_INITIATORS: Final = {
-    "iqn": r"iqn\.[0-9]{4}-[0-9]{2}\.([a-zA-Z0-9.-]+)(:[^,;*&$|\s]+)\Z",
-    "eui": r"\Aeui.[a-zA-Z0-9]{16}\Z",
-    "naa": r"\Anaa.[a-zA-Z0-9]{32}\Z",
-}
+_INITIATORS: Final = frozendict(
+    {
+        "iqn": r"iqn\.[0-9]{4}-[0-9]{2}\.([a-zA-Z0-9.-]+)(:[^,;*&$|\s]+)\Z",
+        "eui": r"\Aeui.[a-zA-Z0-9]{16}\Z",
+        "naa": r"\Anaa.[a-zA-Z0-9]{32}\Z",
+    }
+)
 _CSI_DRIVER_MAX: Final = 63
 _QUOBYTE_REGISTRY: Final = "must be a host:port pair or multiple pairs separated by commas"
 _HOST_PORT: Final = r"(?:\[[^\[\]]*\]|[^:\[\]]*):[^:\[\]]*"
@@ -285,26 +285,28 @@ def is_root_path(host_path: str) -> bool:
     return bool(host_path) and posixpath.normpath(host_path) in ("/", "//")
 
 
-SHARED_VALIDATORS: Final[Mapping[str, checks.Validator]] = {
-    "host_path": validate_host_path,
-    "gce_persistent_disk": validate_gce_disk,
-    "aws_elastic_block_store": validate_aws_disk,
-    "nfs": validate_nfs,
-    "iscsi": validate_iscsi,
-    "glusterfs": validate_glusterfs,
-    "flocker": validate_flocker,
-    "rbd": make_required_fields_validator("monitors", "image"),
-    "cinder": validate_cinder,
-    "cephfs": make_required_fields_validator("monitors"),
-    "quobyte": validate_quobyte,
-    "fc": validate_fc,
-    "flex_volume": validate_flex,
-    "azure_file": validate_azure_file,
-    "vsphere_volume": make_required_fields_validator("volume_path"),
-    "photon_persistent_disk": make_required_fields_validator("pd_id"),
-    "portworx_volume": make_required_fields_validator("volume_id"),
-    "azure_disk": validate_azure_disk,
-    "storageos": validate_storageos,
-    "scale_io": make_required_fields_validator("gateway", "system", "volume_name"),
-}
+SHARED_VALIDATORS: Final[Mapping[str, checks.Validator]] = frozendict(
+    {
+        "host_path": validate_host_path,
+        "gce_persistent_disk": validate_gce_disk,
+        "aws_elastic_block_store": validate_aws_disk,
+        "nfs": validate_nfs,
+        "iscsi": validate_iscsi,
+        "glusterfs": validate_glusterfs,
+        "flocker": validate_flocker,
+        "rbd": make_required_fields_validator("monitors", "image"),
+        "cinder": validate_cinder,
+        "cephfs": make_required_fields_validator("monitors"),
+        "quobyte": validate_quobyte,
+        "fc": validate_fc,
+        "flex_volume": validate_flex,
+        "azure_file": validate_azure_file,
+        "vsphere_volume": make_required_fields_validator("volume_path"),
+        "photon_persistent_disk": make_required_fields_validator("pd_id"),
+        "portworx_volume": make_required_fields_validator("volume_id"),
+        "azure_disk": validate_azure_disk,
+        "storageos": validate_storageos,
+        "scale_io": make_required_fields_validator("gateway", "system", "volume_name"),
+    }
+)
 """Validators for the volume sources common to pods and PersistentVolumes, keyed by attribute name."""

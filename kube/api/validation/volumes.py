@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation; the API page "Volumes".
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import compress
 from operator import attrgetter
@@ -41,19 +39,21 @@ def _validate_image(source: v1.ImageVolumeSource, field: Field) -> None:
     field.child("pullPolicy").require_one_of(source.pull_policy, PULL_POLICIES)
 
 
-_RULES: Final[Mapping[str, checks.Validator]] = {
-    **volume_sources.SHARED_VALIDATORS,
-    "empty_dir": _validate_empty_dir,
-    "git_repo": volume_sources.validate_git_repo,
-    "secret": projections.validate_secret,
-    "persistent_volume_claim": volume_sources.make_required_fields_validator("claim_name"),
-    "downward_api": projections.validate_downward_api,
-    "config_map": projections.validate_config_map,
-    "projected": projections.validate_projected,
-    "csi": volume_sources.validate_csi,
-    "ephemeral": _validate_ephemeral,
-    "image": _validate_image,
-}
+_RULES: Final[Mapping[str, checks.Validator]] = frozendict(
+    {
+        **volume_sources.SHARED_VALIDATORS,
+        "empty_dir": _validate_empty_dir,
+        "git_repo": volume_sources.validate_git_repo,
+        "secret": projections.validate_secret,
+        "persistent_volume_claim": volume_sources.make_required_fields_validator("claim_name"),
+        "downward_api": projections.validate_downward_api,
+        "config_map": projections.validate_config_map,
+        "projected": projections.validate_projected,
+        "csi": volume_sources.validate_csi,
+        "ephemeral": _validate_ephemeral,
+        "image": _validate_image,
+    }
+)
 _SOURCE_FIELDS_IN_ORDER: Final = (
     *("empty_dir", "host_path", "git_repo", "gce_persistent_disk", "aws_elastic_block_store", "secret"),
     *("nfs", "iscsi", "glusterfs", "flocker", "persistent_volume_claim", "rbd", "cinder", "cephfs"),

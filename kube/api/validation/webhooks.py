@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/admissionregistration/validation, KEP-492, KEP-3716 (match conditions).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

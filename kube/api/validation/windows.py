@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/core/validation, KEP-1981 (host process containers), KEP-2802 (``spec.os``).
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -3,8 +3,6 @@
 Source of the semantics: pkg/apis/apps/validation.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from kube.api.types.core_v1 import PodTemplateSpec

@@ -4,8 +4,6 @@ Source of the semantics: k8s.io/apimachinery/pkg/api/equality. The API types do 
 empty.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache
 from typing import Any, get_args, get_type_hints

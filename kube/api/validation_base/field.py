@@ -4,11 +4,9 @@ Every validator has the signature ``validate_x(value, field)`` and reports error
 upstream's messages. ``str(field)`` is the path that each message starts with. Warnings work the same way.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from functools import cache
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -19,8 +17,6 @@ from kube.apimachinery import field
 from kube.apimachinery.field import FieldError, GoNamedString, Path
 from kube.apimachinery.names import exceeds_utf8_byte_limit
 from kube.base.concurrency.cost import charge_loop_work_budget
-
-T = TypeVar("T")
 
 IMMUTABLE: Final = "field is immutable"
 COST_PER_ITEM: Final = 100
@@ -55,7 +51,7 @@ class Field(Path, frozen=True, gc=False):
         charge_loop_work_budget(COST_PER_ITEM)
         return Field((key,), self, self.errors, self.warnings, self.features)
 
-    def iter_items(self, values: Iterable[T]) -> Iterable[tuple[Field, T]]:
+    def iter_items[T](self, values: Iterable[T]) -> Iterable[tuple[Field, T]]:
         """Returns a ``(field, item)`` pair for each list item."""
         if not values:
             return ()
@@ -128,14 +124,14 @@ class Field(Path, frozen=True, gc=False):
     def internal_error(self, error: Exception) -> None:
         self._report(field.internal_error, error)
 
-    def check(self, value: T, complaints: Callable[[T], Iterable[str]]) -> None:
+    def check[T](self, value: T, complaints: Callable[[T], Iterable[str]]) -> None:
         """Validates the value and records each error message. ``complaints`` is the validator function, such
         as ``names.check_label_key``.
         """
         if found := complaints(value):
             self.report_invalid(value, *found)
 
-    def check_with_single_joined_error(
+    def check_with_single_joined_error[T](
         self, value: T, complaints: Callable[[T], Sequence[str]], prefix: str = ""
     ) -> bool:
         """Runs the validator function ``complaints`` and joins its messages into a single error. Returns
@@ -145,15 +141,15 @@ class Field(Path, frozen=True, gc=False):
             self.report_invalid(value, prefix + ",".join(found))
         return not found
 
-    def validate_each_item(self, values: Iterable[T], complaints: Callable[[T], Iterable[str]]) -> None:
+    def validate_each_item[T](self, values: Iterable[T], complaints: Callable[[T], Iterable[str]]) -> None:
         for at, value in self.iter_items(values):
             at.check(value, complaints)
 
-    def validate_each(self, values: Iterable[T], validate: Callable[[T, Field], None]) -> None:
+    def validate_each[T](self, values: Iterable[T], validate: Callable[[T, Field], None]) -> None:
         for at, value in self.iter_items(values):
             validate(value, at)
 
-    def check_required(self, value: T, complaints: Callable[[T], Iterable[str]], detail: str = "") -> None:
+    def check_required[T](self, value: T, complaints: Callable[[T], Iterable[str]], detail: str = "") -> None:
         """Reports an error if the value is unset. Otherwise reports the errors that the validator function
         ``complaints`` returns.
         """
@@ -174,7 +170,7 @@ class Field(Path, frozen=True, gc=False):
         if value is not None and value not in supported:
             self.add_not_supported_error(value, supported, named=named)
 
-    def check_unique(self, value: T, seen: set[T]) -> None:
+    def check_unique[T](self, value: T, seen: set[T]) -> None:
         """Reports a duplicate if the value is in ``seen``, then adds it to ``seen``."""
         if value in seen:
             self.duplicate(value)

@@ -3,8 +3,6 @@
 Source of the semantics: k8s.io/apimachinery/pkg/api/validation (objectmeta.go).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from operator import attrgetter
 from typing import Final
@@ -207,14 +205,16 @@ def validate_object_meta(
         _validate_metadata_lists(meta, any_finalizer, field)
 
 
-_IMMUTABLE_FIELDS: Final = {
-    "name": "name",
-    "namespace": "namespace",
-    "uid": "uid",
-    "creation_timestamp": "creationTimestamp",
-    "deletion_timestamp": "deletionTimestamp",
-    "deletion_grace_period_seconds": "deletionGracePeriodSeconds",
-}
+_IMMUTABLE_FIELDS: Final = frozendict(
+    {
+        "name": "name",
+        "namespace": "namespace",
+        "uid": "uid",
+        "creation_timestamp": "creationTimestamp",
+        "deletion_timestamp": "deletionTimestamp",
+        "deletion_grace_period_seconds": "deletionGracePeriodSeconds",
+    }
+)
 _IMMUTABLE: Final = attrgetter(*_IMMUTABLE_FIELDS)
 
 

@@ -1,7 +1,5 @@
 """Warnings about non-canonical IP addresses and CIDRs (k8s.io/apimachinery/pkg/util/validation, ip.go)."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv6Address, ip_network
 
 from kube.api.validation.checks import is_canonical_ipv4, parse_ip

@@ -1,7 +1,5 @@
 """Warnings for Nodes, RuntimeClasses, ResourceQuotas, ResourceSlices, Secrets and ServiceAccounts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -72,11 +70,13 @@ def _warn_about_resource_slice(obj: ResourceSlice, field: Field) -> None:
         at.warn(f"driver names should be lowercase; {quote(driver)} contains uppercase characters")
 
 
-WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
-    v1.Node: use_check_on_create_and_update(_warn_about_node),
-    v1.ResourceQuota: build_warning_checks(_warn_about_quota),
-    ResourceSlice: use_check_on_create_and_update(_warn_about_resource_slice),
-    RuntimeClass: use_check_on_create_and_update(_warn_about_runtime_class),
-    v1.Secret: use_check_on_create_and_update(_warn_about_secret),
-    v1.ServiceAccount: build_warning_checks(_warn_about_service_account, _warn_on_service_account_update),
-}
+WARNINGS: Final[Mapping[type, KindWarningChecks]] = frozendict(
+    {
+        v1.Node: use_check_on_create_and_update(_warn_about_node),
+        v1.ResourceQuota: build_warning_checks(_warn_about_quota),
+        ResourceSlice: use_check_on_create_and_update(_warn_about_resource_slice),
+        RuntimeClass: use_check_on_create_and_update(_warn_about_runtime_class),
+        v1.Secret: use_check_on_create_and_update(_warn_about_secret),
+        v1.ServiceAccount: build_warning_checks(_warn_about_service_account, _warn_on_service_account_update),
+    }
+)

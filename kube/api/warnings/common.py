@@ -1,7 +1,5 @@
 """Warnings shared by several kinds: deprecated node labels and fractional byte quantities."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from kube.api.types.core_v1 import NodeSelectorTerm
@@ -11,22 +9,24 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.quantity import NANO, Quantity, parse_quantity
 from kube.base.cache import memoize
 
-DEPRECATED: Final = {
-    "beta.kubernetes.io/arch": 'deprecated since v1.14; use "kubernetes.io/arch" instead',
-    "beta.kubernetes.io/os": 'deprecated since v1.14; use "kubernetes.io/os" instead',
-    "failure-domain.beta.kubernetes.io/region": (
-        'deprecated since v1.17; use "topology.kubernetes.io/region" instead'
-    ),
-    "failure-domain.beta.kubernetes.io/zone": (
-        'deprecated since v1.17; use "topology.kubernetes.io/zone" instead'
-    ),
-    "beta.kubernetes.io/instance-type": (
-        'deprecated since v1.17; use "node.kubernetes.io/instance-type" instead'
-    ),
-    "app.kubernetes.io/created-by": "deprecated since v1.9",
-    "scheduler.alpha.kubernetes.io/preferAvoidPods": "deprecated since v1.22; use Taints and Tolerations instead",
-    "node-role.kubernetes.io/master": 'use "node-role.kubernetes.io/control-plane" instead',
-}
+DEPRECATED: Final = frozendict(
+    {
+        "beta.kubernetes.io/arch": 'deprecated since v1.14; use "kubernetes.io/arch" instead',
+        "beta.kubernetes.io/os": 'deprecated since v1.14; use "kubernetes.io/os" instead',
+        "failure-domain.beta.kubernetes.io/region": (
+            'deprecated since v1.17; use "topology.kubernetes.io/region" instead'
+        ),
+        "failure-domain.beta.kubernetes.io/zone": (
+            'deprecated since v1.17; use "topology.kubernetes.io/zone" instead'
+        ),
+        "beta.kubernetes.io/instance-type": (
+            'deprecated since v1.17; use "node.kubernetes.io/instance-type" instead'
+        ),
+        "app.kubernetes.io/created-by": "deprecated since v1.9",
+        "scheduler.alpha.kubernetes.io/preferAvoidPods": "deprecated since v1.22; use Taints and Tolerations instead",
+        "node-role.kubernetes.io/master": 'use "node-role.kubernetes.io/control-plane" instead',
+    }
+)
 """Maps each deprecated node label to its warning (pkg/api/node)."""
 
 

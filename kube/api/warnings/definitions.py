@@ -1,7 +1,5 @@
 """Warnings for CRDs, webhook configurations and admission policies."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -12,7 +10,7 @@ from kube.api.validation_base.field import Field
 from kube.api.warnings.kinds import KindWarningChecks, build_warning_checks, use_check_on_create_and_update
 from kube.apimachinery.gofmt import quote
 
-_FORMATS: Final[Mapping[str, frozenset[str]]] = {
+_FORMATS: Final[Mapping[str, frozenset[str]]] = frozendict({
     "string": frozenset(
         (
             "bsonobjectid", "uri", "email", "hostname", "ipv4", "ipv6", "cidr", "mac", "uuid", "uuid3", "uuid4", "uuid5",
@@ -22,7 +20,7 @@ _FORMATS: Final[Mapping[str, frozenset[str]]] = {
     ),
     "integer": frozenset(("int32", "int64")),
     "number": frozenset(("float", "double")),
-}  # fmt: skip
+})  # fmt: skip
 """The recognized formats for each schema type. String formats are listed without dashes."""
 _UNSUPPORTED_SET_ITEM_WARNING: Final = "x-kubernetes-list-type: set for items of type {} is not supported by server-side apply or CEL validation rules"
 _RESERVED_NAME_SUFFIX: Final = ".static.k8s.io"
@@ -99,12 +97,14 @@ def _warn_about_webhooks(obj: Any, field: Field) -> None:
 
 _RESERVED_NAME_CHECKS: Final = use_check_on_create_and_update(_warn_about_reserved_name)
 
-WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
-    CustomResourceDefinition: build_warning_checks(_warn_about_crd, _warn_about_crd_update),
-    admission.MutatingAdmissionPolicy: _RESERVED_NAME_CHECKS,
-    admission.MutatingAdmissionPolicyBinding: _RESERVED_NAME_CHECKS,
-    admission.MutatingWebhookConfiguration: use_check_on_create_and_update(_warn_about_webhooks),
-    admission.ValidatingAdmissionPolicy: _RESERVED_NAME_CHECKS,
-    admission.ValidatingAdmissionPolicyBinding: _RESERVED_NAME_CHECKS,
-    admission.ValidatingWebhookConfiguration: use_check_on_create_and_update(_warn_about_webhooks),
-}
+WARNINGS: Final[Mapping[type, KindWarningChecks]] = frozendict(
+    {
+        CustomResourceDefinition: build_warning_checks(_warn_about_crd, _warn_about_crd_update),
+        admission.MutatingAdmissionPolicy: _RESERVED_NAME_CHECKS,
+        admission.MutatingAdmissionPolicyBinding: _RESERVED_NAME_CHECKS,
+        admission.MutatingWebhookConfiguration: use_check_on_create_and_update(_warn_about_webhooks),
+        admission.ValidatingAdmissionPolicy: _RESERVED_NAME_CHECKS,
+        admission.ValidatingAdmissionPolicyBinding: _RESERVED_NAME_CHECKS,
+        admission.ValidatingWebhookConfiguration: use_check_on_create_and_update(_warn_about_webhooks),
+    }
+)

@@ -1,7 +1,5 @@
 """Checks that a certificate matches a private key, with the error messages of Go's crypto/tls (X509KeyPair)."""
 
-from __future__ import annotations
-
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 

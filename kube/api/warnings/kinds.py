@@ -1,7 +1,5 @@
 """The registry of all kinds that have warnings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import cache, partial
 from importlib import import_module
@@ -39,53 +37,57 @@ def use_check_on_create_and_update(check: Callable[[Any, Field], None]) -> KindW
     return build_warning_checks(check, lambda new, _, field: check(new, field))
 
 
-KINDS_BY_MODULE: Final[Mapping[str, tuple[str, ...]]] = {
-    "definitions": (
-        "apiextensions_v1.CustomResourceDefinition",
-        "admissionregistration_v1.MutatingAdmissionPolicy",
-        "admissionregistration_v1.MutatingAdmissionPolicyBinding",
-        "admissionregistration_v1.MutatingWebhookConfiguration",
-        "admissionregistration_v1.ValidatingAdmissionPolicy",
-        "admissionregistration_v1.ValidatingAdmissionPolicyBinding",
-        "admissionregistration_v1.ValidatingWebhookConfiguration",
-    ),
-    "cluster": (
-        "core_v1.Node",
-        "core_v1.ResourceQuota",
-        "core_v1.Secret",
-        "core_v1.ServiceAccount",
-        "node_v1.RuntimeClass",
-        "resource_v1.ResourceSlice",
-    ),
-    "network": (
-        "core_v1.Endpoints",
-        "core_v1.Service",
-        "discovery_v1.EndpointSlice",
-        "networking_v1.Ingress",
-        "networking_v1.NetworkPolicy",
-    ),
-    "pods": ("core_v1.Pod",),
-    "storage": (
-        "core_v1.PersistentVolume",
-        "core_v1.PersistentVolumeClaim",
-        "storage_v1.CSIDriver",
-        "storage_v1.CSIStorageCapacity",
-        "storage_v1.StorageClass",
-    ),
-    "workloads": (
-        "apps_v1.DaemonSet",
-        "apps_v1.Deployment",
-        "apps_v1.ReplicaSet",
-        "apps_v1.StatefulSet",
-        "batch_v1.CronJob",
-        "batch_v1.Job",
-        "core_v1.PodTemplate",
-        "core_v1.ReplicationController",
-    ),
-}
+KINDS_BY_MODULE: Final[Mapping[str, tuple[str, ...]]] = frozendict(
+    {
+        "definitions": (
+            "apiextensions_v1.CustomResourceDefinition",
+            "admissionregistration_v1.MutatingAdmissionPolicy",
+            "admissionregistration_v1.MutatingAdmissionPolicyBinding",
+            "admissionregistration_v1.MutatingWebhookConfiguration",
+            "admissionregistration_v1.ValidatingAdmissionPolicy",
+            "admissionregistration_v1.ValidatingAdmissionPolicyBinding",
+            "admissionregistration_v1.ValidatingWebhookConfiguration",
+        ),
+        "cluster": (
+            "core_v1.Node",
+            "core_v1.ResourceQuota",
+            "core_v1.Secret",
+            "core_v1.ServiceAccount",
+            "node_v1.RuntimeClass",
+            "resource_v1.ResourceSlice",
+        ),
+        "network": (
+            "core_v1.Endpoints",
+            "core_v1.Service",
+            "discovery_v1.EndpointSlice",
+            "networking_v1.Ingress",
+            "networking_v1.NetworkPolicy",
+        ),
+        "pods": ("core_v1.Pod",),
+        "storage": (
+            "core_v1.PersistentVolume",
+            "core_v1.PersistentVolumeClaim",
+            "storage_v1.CSIDriver",
+            "storage_v1.CSIStorageCapacity",
+            "storage_v1.StorageClass",
+        ),
+        "workloads": (
+            "apps_v1.DaemonSet",
+            "apps_v1.Deployment",
+            "apps_v1.ReplicaSet",
+            "apps_v1.StatefulSet",
+            "batch_v1.CronJob",
+            "batch_v1.Job",
+            "core_v1.PodTemplate",
+            "core_v1.ReplicationController",
+        ),
+    }
+)
 """Maps each module of this package to the kinds that it handles."""
 
-_MODULE_BY_KIND: Final = {kind: module for module, kinds in KINDS_BY_MODULE.items() for kind in kinds}
+_MODULE_BY_KIND: Final = frozendict(
+    {kind: module for module, kinds in KINDS_BY_MODULE.items() for kind in kinds}
+)
 _NO_WARNING_CHECKS: Final = KindWarningChecks()
 
 

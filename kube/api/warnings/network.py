@@ -1,7 +1,5 @@
 """Warnings for Services, Endpoints, EndpointSlices, Ingresses and NetworkPolicies."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
@@ -115,16 +113,20 @@ def _warn_about_peers(peers: Iterable[networking_v1.NetworkPolicyPeer], field: F
                 warn_about_cidr(cidr, except_field)
 
 
-WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
-    Endpoints: use_check_on_create_and_update(_warn_about_endpoints),
-    EndpointSlice: build_warning_checks(
-        _warn_about_new_endpoint_slice, lambda new, _, field: _warn_about_endpoint_slice(new, field)
-    ),
-    networking_v1.Ingress: build_warning_checks(_warn_about_ingress, status=_warn_about_load_balancer_status),
-    networking_v1.NetworkPolicy: use_check_on_create_and_update(_warn_about_network_policy),
-    Service: build_warning_checks(
-        _collect_service_warnings,
-        lambda new, _, field: _collect_service_warnings(new, field),
-        _warn_about_load_balancer_status,
-    ),
-}
+WARNINGS: Final[Mapping[type, KindWarningChecks]] = frozendict(
+    {
+        Endpoints: use_check_on_create_and_update(_warn_about_endpoints),
+        EndpointSlice: build_warning_checks(
+            _warn_about_new_endpoint_slice, lambda new, _, field: _warn_about_endpoint_slice(new, field)
+        ),
+        networking_v1.Ingress: build_warning_checks(
+            _warn_about_ingress, status=_warn_about_load_balancer_status
+        ),
+        networking_v1.NetworkPolicy: use_check_on_create_and_update(_warn_about_network_policy),
+        Service: build_warning_checks(
+            _collect_service_warnings,
+            lambda new, _, field: _collect_service_warnings(new, field),
+            _warn_about_load_balancer_status,
+        ),
+    }
+)

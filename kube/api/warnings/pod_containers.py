@@ -1,7 +1,5 @@
 """Warnings for containers: duplicate environment variables and ports, fractional bytes and deprecated annotations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 

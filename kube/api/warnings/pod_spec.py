@@ -4,8 +4,6 @@ These checks run for every pod that a controller creates and rarely find anythin
 early.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 
@@ -23,13 +21,15 @@ from kube.api.warnings.pod_volumes import warn_about_volumes
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import ObjectMeta
 
-_WARNINGS_BY_ANNOTATION: Final = {
-    "scheduler.alpha.kubernetes.io/critical-pod": (
-        'non-functional in v1.16+; use the "priorityClassName" field instead'
-    ),
-    "security.alpha.kubernetes.io/sysctls": 'non-functional in v1.11+; use the "sysctls" field instead',
-    "security.alpha.kubernetes.io/unsafe-sysctls": 'non-functional in v1.11+; use the "sysctls" field instead',
-}
+_WARNINGS_BY_ANNOTATION: Final = frozendict(
+    {
+        "scheduler.alpha.kubernetes.io/critical-pod": (
+            'non-functional in v1.16+; use the "priorityClassName" field instead'
+        ),
+        "security.alpha.kubernetes.io/sysctls": 'non-functional in v1.11+; use the "sysctls" field instead',
+        "security.alpha.kubernetes.io/unsafe-sysctls": 'non-functional in v1.11+; use the "sysctls" field instead',
+    }
+)
 _DEPRECATED_ANNOTATION_KEYS: Final = frozenset({*_WARNINGS_BY_ANNOTATION, SECCOMP_POD_ANNOTATION})
 
 

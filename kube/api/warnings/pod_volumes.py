@@ -1,7 +1,5 @@
 """Warnings for pod volumes: removed drivers and overlapping file paths."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final, NamedTuple

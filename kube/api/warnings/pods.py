@@ -1,7 +1,5 @@
 """Warnings for Pods."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -56,9 +54,9 @@ def _warn_about_pod_status(new: Pod, _: Pod, field: Field) -> None:
             warn_about_ip(address.ip, at.child("ip"))
 
 
-WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
-    Pod: build_warning_checks(_warn_about_new_pod, status=_warn_about_pod_status)
-}
+WARNINGS: Final[Mapping[type, KindWarningChecks]] = frozendict(
+    {Pod: build_warning_checks(_warn_about_new_pod, status=_warn_about_pod_status)}
+)
 """The warning checks for Pods. As upstream, spec updates are not checked, because they are frequent and
 mostly come from controllers.
 """

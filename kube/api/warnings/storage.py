@@ -1,7 +1,5 @@
 """Warnings for PersistentVolumes, PVCs, StorageClasses and CSI objects."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -91,10 +89,12 @@ def _warn_about_csi_driver_update(new: CSIDriver, old: CSIDriver, field: Field) 
         _warn_about_csi_driver(new, field)
 
 
-WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
-    CSIDriver: build_warning_checks(_warn_about_csi_driver, _warn_about_csi_driver_update),
-    CSIStorageCapacity: use_check_on_create_and_update(_warn_about_storage_capacity),
-    PersistentVolume: use_check_on_create_and_update(_warn_about_persistent_volume),
-    PersistentVolumeClaim: use_check_on_create_and_update(_warn_about_pvc),
-    StorageClass: use_check_on_create_and_update(_warn_about_storage_class),
-}
+WARNINGS: Final[Mapping[type, KindWarningChecks]] = frozendict(
+    {
+        CSIDriver: build_warning_checks(_warn_about_csi_driver, _warn_about_csi_driver_update),
+        CSIStorageCapacity: use_check_on_create_and_update(_warn_about_storage_capacity),
+        PersistentVolume: use_check_on_create_and_update(_warn_about_persistent_volume),
+        PersistentVolumeClaim: use_check_on_create_and_update(_warn_about_pvc),
+        StorageClass: use_check_on_create_and_update(_warn_about_storage_class),
+    }
+)

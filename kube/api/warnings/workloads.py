@@ -1,7 +1,5 @@
 """Warnings for workloads: their pod templates, and names that end up in pod hostnames."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -89,13 +87,15 @@ def _warn_about_pod_template(obj: PodTemplate, field: Field) -> None:
     warn_about_template(obj.template, field.child("template"))
 
 
-WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
-    CronJob: _build_workload_warning_checks(_warn_about_cron_job, named=True),
-    apps_v1.DaemonSet: _build_workload_warning_checks(_warn_about_workload_template),
-    apps_v1.Deployment: _build_workload_warning_checks(_warn_about_workload_template, named=True),
-    Job: _build_workload_warning_checks(_warn_about_job, named=True),
-    PodTemplate: _build_workload_warning_checks(_warn_about_pod_template),
-    apps_v1.ReplicaSet: _build_workload_warning_checks(_warn_about_workload_template, named=True),
-    ReplicationController: _build_workload_warning_checks(_warn_about_workload_template, named=True),
-    apps_v1.StatefulSet: _build_workload_warning_checks(_warn_about_stateful_set),
-}
+WARNINGS: Final[Mapping[type, KindWarningChecks]] = frozendict(
+    {
+        CronJob: _build_workload_warning_checks(_warn_about_cron_job, named=True),
+        apps_v1.DaemonSet: _build_workload_warning_checks(_warn_about_workload_template),
+        apps_v1.Deployment: _build_workload_warning_checks(_warn_about_workload_template, named=True),
+        Job: _build_workload_warning_checks(_warn_about_job, named=True),
+        PodTemplate: _build_workload_warning_checks(_warn_about_pod_template),
+        apps_v1.ReplicaSet: _build_workload_warning_checks(_warn_about_workload_template, named=True),
+        ReplicationController: _build_workload_warning_checks(_warn_about_workload_template, named=True),
+        apps_v1.StatefulSet: _build_workload_warning_checks(_warn_about_stateful_set),
+    }
+)

@@ -126,7 +126,7 @@ class _JsonElementCounts(NamedTuple):
     objects: int
     names: Counter[bytes]
 
-    def subtract(self, part: "_JsonElementCounts") -> "_JsonElementCounts":
+    def subtract(self, part: _JsonElementCounts) -> _JsonElementCounts:
         return _JsonElementCounts(
             self.values - part.values, self.objects - part.objects, self.names - part.names
         )

@@ -4,8 +4,6 @@ Like Go's decoder, this decoder accepts nulls and zero times, and reports unknow
 uses Go's error messages. It is slow, but few request bodies need it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 

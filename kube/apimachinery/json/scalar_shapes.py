@@ -2,8 +2,6 @@
 module `shapes` covers the composite types.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import re

@@ -7,8 +7,6 @@ not a concern.
 Sources of the behaviour and the messages: Go's encoding/json, sigs.k8s.io/json (strict decoding).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache
 from types import NoneType, UnionType

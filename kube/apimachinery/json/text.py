@@ -4,8 +4,6 @@ A parsed tree consists of dict, list, str, int, float, bool and None. ``parse_js
 key order, duplicate keys and the original spelling of numbers.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re
@@ -234,32 +232,38 @@ def _replace_lone_surrogate(match: re.Match[str]) -> str:
 # and position of Python's error.
 
 _UNEXPECTED_END_MESSAGE: Final = "unexpected end of JSON input"
-_LITERALS: Final = {"t": "true", "f": "false", "n": "null"}
-_GO_ERROR_CONTEXTS: Final = {
-    "Expecting value": "looking for beginning of value",
-    "Expecting property name enclosed in double quotes": "looking for beginning of object key string",
-    "Illegal trailing comma before end of object": "looking for beginning of object key string",
-    "Illegal trailing comma before end of array": "looking for beginning of value",
-    "Expecting ':' delimiter": "after object key",
-    "Extra data": "after top-level value",
-    "Invalid control character at": "in string literal",
-    "Invalid \\escape": "in string escape code",
-    "Invalid \\uXXXX escape": "in \\u hexadecimal character escape",
-}
-_GO_ERROR_POSITION_OFFSETS: Final = {
-    "Invalid \\escape": 1,
-    "Invalid \\uXXXX escape": 1,
-    "Illegal trailing comma before end of object": 1,
-    "Illegal trailing comma before end of array": 1,
-}
+_LITERALS: Final = frozendict({"t": "true", "f": "false", "n": "null"})
+_GO_ERROR_CONTEXTS: Final = frozendict(
+    {
+        "Expecting value": "looking for beginning of value",
+        "Expecting property name enclosed in double quotes": "looking for beginning of object key string",
+        "Illegal trailing comma before end of object": "looking for beginning of object key string",
+        "Illegal trailing comma before end of array": "looking for beginning of value",
+        "Expecting ':' delimiter": "after object key",
+        "Extra data": "after top-level value",
+        "Invalid control character at": "in string literal",
+        "Invalid \\escape": "in string escape code",
+        "Invalid \\uXXXX escape": "in \\u hexadecimal character escape",
+    }
+)
+_GO_ERROR_POSITION_OFFSETS: Final = frozendict(
+    {
+        "Invalid \\escape": 1,
+        "Invalid \\uXXXX escape": 1,
+        "Illegal trailing comma before end of object": 1,
+        "Illegal trailing comma before end of array": 1,
+    }
+)
 """Maps a Python error message to the offset that converts Python's error position to Go's."""
 
 _INCOMPLETE_NUMBER_RE: Final = re.compile(r"(?<=[0-9])(?:\.|[eE][+-]?)(?![0-9])")
-_INCOMPLETE_NUMBER_CONTEXTS: Final = {
-    ".": "after decimal point in numeric literal",
-    "e": "in exponent of numeric literal",
-    "E": "in exponent of numeric literal",
-}
+_INCOMPLETE_NUMBER_CONTEXTS: Final = frozendict(
+    {
+        ".": "after decimal point in numeric literal",
+        "e": "in exponent of numeric literal",
+        "E": "in exponent of numeric literal",
+    }
+)
 _SPACE: Final = re.compile(r"[ \t\r\n]*")
 _HEX: Final = re.compile(r"[0-9a-fA-F]{0,4}")
 _STRING_OR_BRACKET: Final = re.compile(r'"(?:[^"\\]|\\.)*"|[{}\[\]]', re.DOTALL)

@@ -3,8 +3,6 @@
 Sources of the messages: Go's encoding/json, sigs.k8s.io/json (strict decoding).
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from decimal import Decimal
 from typing import Any, Final
@@ -46,7 +44,7 @@ class BadValueError(ValueError):
         self.mismatch = mismatch
 
 
-_GO_TYPES: Final = {"array": "slice", "number": "int64", "object": "map"}
+_GO_TYPES: Final = frozendict({"array": "slice", "number": "int64", "object": "map"})
 """Maps JSON types to the Go types used for untyped decoding, where the names differ."""
 
 

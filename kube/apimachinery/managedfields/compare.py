@@ -1,7 +1,5 @@
 """Computes the fields in which two objects differ, and the field set of an object."""
 
-from __future__ import annotations
-
 import msgspec
 
 from kube.apimachinery.json.text import JsonTree

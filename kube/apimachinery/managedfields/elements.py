@@ -1,7 +1,5 @@
 """Path elements for the items of merged lists, and equality of JSON values."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from kube.apimachinery.json.text import JsonTree

@@ -5,8 +5,6 @@ a list item by key (``k:{"name":"a"}``), value (``v:"a"``) or index (``i:0``). E
 cached, because many objects have the same set of fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Any, Final
 
@@ -24,7 +22,7 @@ FieldTree = dict[str, Any]
 """A set of fields as nested dicts, as in ``fieldsV1``."""
 
 EMPTY: Final[FieldSet] = frozenset()
-_SORT_ORDER_BY_PREFIX: Final = {"f": 0, "k": 1, "v": 2, "i": 3}
+_SORT_ORDER_BY_PREFIX: Final = frozendict({"f": 0, "k": 1, "v": 2, "i": 3})
 SELF_MEMBER_KEY: Final = "."
 _CACHE_SIZE: Final = 1024
 _DECODE_FIELD_TREE: Final = msgspec.json.Decoder(FieldTree).decode

@@ -4,8 +4,6 @@
 also keeps the last-applied annotation up to date.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from kube.apimachinery.gofmt import escape_json_like_go

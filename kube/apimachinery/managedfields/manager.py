@@ -4,8 +4,6 @@ number.
 Source of the semantics: k8s.io/apimachinery/pkg/util/managedfields/internal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -4,8 +4,6 @@ The arguments are never mutated. The result shares its unchanged parts with the 
 changes, the live object itself is returned.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any
 

@@ -4,8 +4,6 @@ The only field that an object and its Scale have in common is replicas. Source o
 entries without a timestamp: k8s.io/apimachinery/pkg/util/managedfields (scalehandler.go).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

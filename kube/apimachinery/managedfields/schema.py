@@ -3,8 +3,6 @@
 A built-in kind gets its schema from ``fields.tsv``, and a custom resource from its CRD.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Final, Literal
 

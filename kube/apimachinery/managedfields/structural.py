@@ -3,8 +3,6 @@
 Source of the semantics: k8s.io/kube-openapi/pkg/schemaconv (ToSchemaFromOpenAPI).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -21,7 +19,9 @@ from kube.apimachinery.managedfields.schema import (
     SchemaNode,
 )
 
-_SCALARS: Final[Mapping[str, SchemaNode]] = {"integer": NUMERIC, "number": NUMERIC, "boolean": BOOLEAN}
+_SCALARS: Final[Mapping[str, SchemaNode]] = frozendict(
+    {"integer": NUMERIC, "number": NUMERIC, "boolean": BOOLEAN}
+)
 _EMBEDDED: Final = "x-kubernetes-embedded-resource"
 _PLAIN_STRINGS: Final = ("", "byte")
 """The OpenAPI string formats that accept only strings. Other formats, such as int-or-string, also accept

@@ -1,7 +1,5 @@
 """Computes how updates and applies change field ownership, like structured-merge-diff's merge.Updater."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple, Protocol
 

@@ -1,7 +1,5 @@
 """Checks that an applied configuration fits the schema."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
@@ -104,20 +102,22 @@ def _go_type_name(value: Any) -> str:
             return "int64" if isinstance(value, int) else "float64"
 
 
-_SCALARS: Final[Mapping[Scalar, Callable[[Any], str | None]]] = {
-    "": lambda _: None,
-    "string": lambda value: (
-        None
-        if isinstance(value, str)
-        else f"expected string, got &value.valueUnstructured{{Value:{format_value(value)}}}"
-    ),
-    "boolean": lambda value: (
-        None if isinstance(value, bool) else f"expected boolean, got {_format_go_value(value)}"
-    ),
-    "numeric": lambda value: (
-        None if _is_number(value) else f"expected numeric (int or float), got {_go_type_name(value)}"
-    ),
-    "untyped": lambda value: (
-        f"expected any scalar, got {_format_go_value(value)}" if isinstance(value, dict | list) else None
-    ),
-}
+_SCALARS: Final[Mapping[Scalar, Callable[[Any], str | None]]] = frozendict(
+    {
+        "": lambda _: None,
+        "string": lambda value: (
+            None
+            if isinstance(value, str)
+            else f"expected string, got &value.valueUnstructured{{Value:{format_value(value)}}}"
+        ),
+        "boolean": lambda value: (
+            None if isinstance(value, bool) else f"expected boolean, got {_format_go_value(value)}"
+        ),
+        "numeric": lambda value: (
+            None if _is_number(value) else f"expected numeric (int or float), got {_go_type_name(value)}"
+        ),
+        "untyped": lambda value: (
+            f"expected any scalar, got {_format_go_value(value)}" if isinstance(value, dict | list) else None
+        ),
+    }
+)

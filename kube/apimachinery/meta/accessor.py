@@ -4,10 +4,8 @@ Sources: k8s.io/apimachinery/pkg/apis/meta/v1 (controller_ref.go), pkg/api/meta 
 tools/cache (keys).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
-from typing import Any, Final, Protocol, TypeVar, cast
+from typing import Any, Final, Protocol, cast
 
 from msgspec import Struct
 from msgspec.structs import force_setattr, replace
@@ -33,11 +31,8 @@ class ApiObject(StoredObject, Protocol):
     def api_version(self) -> str: ...
 
 
-ObjectT = TypeVar("ObjectT", bound=StoredObject)
-
-
 class _ReplaceMetadata(Protocol):
-    def __call__(self, obj: ObjectT, /, *, metadata: ObjectMeta) -> ObjectT: ...
+    def __call__[ObjectT: StoredObject](self, obj: ObjectT, /, *, metadata: ObjectMeta) -> ObjectT: ...
 
 
 replace_object: Final = cast("_ReplaceMetadata", replace)

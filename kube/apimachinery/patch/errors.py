@@ -3,8 +3,6 @@
 Source of the responses: k8s.io/apiserver/pkg/endpoints/handlers/patch.go.
 """
 
-from __future__ import annotations
-
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.gofmt import quote

@@ -8,8 +8,6 @@ Error messages and deviations from the RFC follow evanphx/json-patch, which upst
 - Anything before a pointer's first slash is ignored.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any, Final
@@ -32,7 +30,7 @@ MAX_COPIED_BYTES: Final = 3 * 1024 * 1024
 _MISSING_VALUE_MESSAGE: Final = "missing value"
 _BAD_INDEX: Final = "invalid index referenced"
 _INDEX: Final = re.compile(r"[+-]?[0-9]{1,18}", re.ASCII)
-_NO_PARENT: Final = object()
+_NO_PARENT: Final = sentinel("_NO_PARENT")
 _OPERATION_FIELDS: Final = frozenset({"op", "path", "from", "value"})
 
 

@@ -4,8 +4,6 @@ Nulls are also removed from objects nested in the patch's lists. This matches ev
 upstream uses.
 """
 
-from __future__ import annotations
-
 from kube.apimachinery.json.text import MAX_DEPTH_EXCEEDED, JsonTree
 from kube.apimachinery.patch.errors import PatchFormatError
 from kube.apimachinery.patch.json_patch import json_values_equal

@@ -4,8 +4,6 @@ Semantics: k8s.io/apimachinery/pkg/util/strategicpatch, and the design proposals
 order of merged lists (sig-api-machinery, preserve-order-in-strategic-merge-patch).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, Final, Protocol
 
@@ -116,10 +114,12 @@ def _apply_retain_keys(original: Object, keys: Any, patch: Object) -> Object:
     return {key: value for key, value in original.items() if key in kept}
 
 
-_BAD_FORMAT: Final = {
-    DELETE_FROM_LIST: "invalid patch format of primitive list",
-    SET_ORDER: "invalid patch format of setElementOrder list",
-}
+_BAD_FORMAT: Final = frozendict(
+    {
+        DELETE_FROM_LIST: "invalid patch format of primitive list",
+        SET_ORDER: "invalid patch format of setElementOrder list",
+    }
+)
 
 
 def _field_name_from_directive(key: str, prefix: str) -> str:
@@ -165,7 +165,7 @@ def _merge_value(held: Any, value: Any, schema: PatchSchema, name: str, *, delet
 
 
 _DIRECTIVES: Final = (RETAIN_KEYS, DELETE_FROM_LIST, SET_ORDER)
-_DROPPED: Final = object()
+_DROPPED: Final = sentinel("_DROPPED")
 
 
 def _set_field_without_directives(merged: Object, name: str, value: Any) -> None:

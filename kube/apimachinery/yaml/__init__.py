@@ -4,6 +4,7 @@ PyYAML is imported on first use, because the import takes 10 ms and most program
 """
 
 from kube.apimachinery.yaml.errors import YamlError
+lazy from kube.apimachinery.yaml.document import convert_yaml_to_json
 
 __all__ = ["YamlError", "duplicate_key_warnings", "yaml_to_json"]
 
@@ -14,8 +15,6 @@ def yaml_to_json(data: bytes, repeated: list[str] | None = None, *, max_values: 
 
     If a key is duplicated, the last value wins, and a message is appended to `repeated` if that is given.
     """
-    from kube.apimachinery.yaml.document import convert_yaml_to_json  # noqa: PLC0415  # lazy import: PyYAML is slow to import
-
     return convert_yaml_to_json(data, repeated, max_values)
 
 

@@ -5,8 +5,6 @@ The parsing rules follow go-yaml v2 (YAML 1.1): `yes` and `on` are booleans, `01
 composer. The expansion of aliases is limited.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import math
@@ -66,10 +64,10 @@ def _parse_events(data: bytes) -> Iterator[yaml.Event]:
     yield from yaml.parse(data, Loader=_LOADER)
 
 
-_MERGE_KEY: Final = object()
+_MERGE_KEY: Final = sentinel("_MERGE_KEY")
 """A sentinel for the YAML merge key ``<<``."""
 
-_NO_KEY: Final = object()
+_NO_KEY: Final = sentinel("_NO_KEY")
 
 
 class _AnchoredValue(NamedTuple):
@@ -288,7 +286,7 @@ def _decode_binary(text: str) -> str:
         raise YamlError("yaml: !!binary value contains invalid base64 data") from None
 
 
-_NOT_FINITE: Final = {"nan": "NaN", "inf": "+Inf", "-inf": "-Inf"}
+_NOT_FINITE: Final = frozendict({"nan": "NaN", "inf": "+Inf", "-inf": "-Inf"})
 
 
 def _to_json_number(value: float) -> int | float:

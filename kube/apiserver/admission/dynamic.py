@@ -6,7 +6,7 @@ Their code is imported only when the first webhook configuration or policy exist
 from collections.abc import Callable
 from functools import cached_property
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec import Struct
 
@@ -17,9 +17,7 @@ from kube.apiserver.registry.rest import Registry
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.metrics import Metrics
-
-if TYPE_CHECKING:
-    from kube.apiserver.webhook.client import WebhookClient
+lazy from kube.apiserver.webhook.client import WebhookClient
 
 GROUP: Final = "admissionregistration.k8s.io"
 
@@ -30,7 +28,7 @@ class AdmissionDependencies(Struct, frozen=True, kw_only=True):
     registry: Registry
     stores: Stores
     authorizer: Authorizer
-    client: "Callable[[], WebhookClient]"
+    client: "Callable[[], WebhookClient]"  # noqa: UP037  # keeps the import lazy
     metrics: Metrics
     clock: Clock
     chance: SeededRandom

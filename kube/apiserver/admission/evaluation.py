@@ -5,15 +5,13 @@ plugin/webhook/matchconditions.
 """
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kube.apimachinery import field
 from kube.apiserver.authorization.interface import retry_while_authorization_pending
 from kube.base.concurrency.offload import offload
 from kube.cel.errors import EvaluationError
-
-if TYPE_CHECKING:
-    from kube.api.admission.expressions import CompiledExpression
+lazy from kube.api.admission.expressions import CompiledExpression
 
 Runner = Callable[[Callable[[], Any]], Awaitable[Any]]
 
@@ -48,12 +46,12 @@ class Activation:
         self,
         values: Mapping[str, Any],
         budget: int,
-        variables: "Mapping[str, CompiledExpression] | None" = None,
+        variables: Mapping[str, CompiledExpression] | None = None,
     ) -> None:
         self.budget = budget
         self._values = {**values, "variables": _LazyPolicyVariables(self, variables or {})}
 
-    def run(self, expression: "CompiledExpression") -> Any:
+    def run(self, expression: CompiledExpression) -> Any:
         """Returns the value of an expression. Raises ExpressionError or CostBudgetExceededError."""
         if expression.program is None:
             raise ExpressionError(f"compilation error: {expression.fault}")
@@ -63,7 +61,7 @@ class Activation:
             text = f"expression '{expression.source}' resulted in error: {error}"
             raise ExpressionError(text) from None
 
-    def evaluate(self, expression: "CompiledExpression") -> Any:
+    def evaluate(self, expression: CompiledExpression) -> Any:
         """Evaluates an expression that compiled successfully. Raises EvaluationError or CostBudgetExceededError."""
         assert expression.program is not None
         try:
@@ -83,7 +81,7 @@ class Activation:
 class _LazyPolicyVariables(Mapping[str, Any]):
     """The variables of a policy. Each is evaluated when an expression first reads it."""
 
-    def __init__(self, activation: Activation, expressions: "Mapping[str, CompiledExpression]") -> None:
+    def __init__(self, activation: Activation, expressions: Mapping[str, CompiledExpression]) -> None:
         self._activation = activation
         self._expressions = expressions
         self._known: dict[str, Any] = {}
@@ -108,7 +106,7 @@ class _LazyPolicyVariables(Mapping[str, Any]):
 
 
 def evaluate_match_conditions(
-    conditions: "Sequence[CompiledExpression]", activation: Activation, *, ignore: bool
+    conditions: Sequence[CompiledExpression], activation: Activation, *, ignore: bool
 ) -> bool:
     """Returns whether a request meets all match conditions.
 

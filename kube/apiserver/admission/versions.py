@@ -25,6 +25,7 @@ from kube.apiserver.registry.rest import Registry
 from kube.apiserver.registry.store import find_store
 from kube.base.concurrency.cost import charge_loop_work_budget
 from kube.base.concurrency.offload import offload
+lazy from kube.apiserver.admission.authorization import build_authorizer_cel_variables
 
 
 class EquivalentConverter:
@@ -55,7 +56,7 @@ class EquivalentConverter:
 
     async def convert_request(
         self, ctx: AdmissionContext, attributes: AdmissionAttributes, resource: Resource
-    ) -> "VersionedAdmissionRequest":
+    ) -> VersionedAdmissionRequest:
         """Converts the request to the API version of ``resource``. Raises ApiError if a conversion webhook fails."""
         new, old = ctx.object, ctx.old_object
         if request_body_resource(resource, attributes.subresource) is resource:
@@ -74,7 +75,7 @@ class EquivalentConverter:
         return resource.objects.convert_to_handler_version(obj)
 
     async def decode_mutated_object(
-        self, versioned: "VersionedAdmissionRequest", data: bytes, *, strict: bool = False
+        self, versioned: VersionedAdmissionRequest, data: bytes, *, strict: bool = False
     ) -> Any:
         """Decodes an object mutated by a webhook or policy, applies defaults and converts it to the storage
         version.
@@ -139,8 +140,6 @@ class VersionedAdmissionRequest:
     def cel_variables(self) -> dict[str, Any]:
         """The CEL variables that depend only on the request."""
         # Imported lazily because most webhooks have no CEL expressions.
-        from kube.apiserver.admission.authorization import build_authorizer_cel_variables  # noqa: PLC0415
-
         return build_authorizer_cel_variables(self._authorizer, self._ctx.user, self.attributes) | {
             "object": json.decode(self.encoded_object),
             "oldObject": json.decode(self.encoded_old_object),

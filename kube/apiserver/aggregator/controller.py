@@ -1,10 +1,8 @@
 """Watches APIServices, creates those for local API groups, and discovers the resources of extension servers."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -24,20 +22,12 @@ from kube.base.backoff import Backoff
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.on_demand import LazyModule
 from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
-
-if TYPE_CHECKING:
-    from kube.api import remote_resources
-    from kube.apiserver.aggregator import availability, documents, extension_server
-    from kube.apiserver.aggregator.extension_server import ExtensionServer, GroupVersion
-    from kube.apiserver.webhook.client import WebhookClient
-else:
-    remote_resources = LazyModule("kube.api.remote_resources")
-    availability = LazyModule("kube.apiserver.aggregator.availability")
-    documents = LazyModule("kube.apiserver.aggregator.documents")
-    extension_server = LazyModule("kube.apiserver.aggregator.extension_server")
+lazy from kube.api import remote_resources
+lazy from kube.apiserver.aggregator import availability, documents, extension_server
+lazy from kube.apiserver.aggregator.extension_server import ExtensionServer, GroupVersion
+lazy from kube.apiserver.webhook.client import WebhookClient
 
 CHECK_SECONDS: Final = 10.0
 """The interval between checks of an extension server that is available."""

@@ -5,7 +5,7 @@ Source of the semantics: kube-aggregator's pkg/controllers/openapi and openapiv3
 
 from collections.abc import Mapping, Sequence
 from hashlib import sha512
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
@@ -18,9 +18,7 @@ from kube.apiserver.http.messages import HttpResponse, text_response
 from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.base.concurrency.offload import compute_in_thread
 from kube.base.unpatched import asyncio
-
-if TYPE_CHECKING:
-    from kube.apiserver.aggregator.extension_server import ExtensionServer, GroupVersion
+lazy from kube.apiserver.aggregator.extension_server import ExtensionServer, GroupVersion
 
 _OPENAPI_READER_USER: Final = UserInfo(username="system:aggregator")
 _FORWARDED_HEADERS: Final = ("Cache-Control", "ETag", "Location", "Vary")
@@ -39,7 +37,7 @@ class _OpenApiIndex(msgspec.Struct):
 class _ExtensionOpenAPIDocuments:
     """The OpenAPI documents that an extension server provides for one group version."""
 
-    def __init__(self, server: "ExtensionServer") -> None:
+    def __init__(self, server: ExtensionServer) -> None:
         self.server = server
         self.path = "apis/{}/{}".format(*server.group_version)
         self.url = ""
@@ -95,11 +93,11 @@ class _ExtensionOpenAPIDocuments:
 class ExtensionServerOpenAPIProvider:
     """Provides the OpenAPI documents of all extension servers. Implements ``ExtensionOpenAPISource``."""
 
-    def __init__(self, servers: "Mapping[GroupVersion, ExtensionServer]") -> None:
+    def __init__(self, servers: Mapping[GroupVersion, ExtensionServer]) -> None:
         self._servers = servers
         self._known: dict[GroupVersion, _ExtensionOpenAPIDocuments] = {}
 
-    def _sync_documents(self) -> "Mapping[GroupVersion, _ExtensionOpenAPIDocuments]":
+    def _sync_documents(self) -> Mapping[GroupVersion, _ExtensionOpenAPIDocuments]:
         before = self._known
         self._known = {
             group_version: before[group_version]
@@ -109,7 +107,7 @@ class ExtensionServerOpenAPIProvider:
         }
         return self._known
 
-    async def refresh(self, server: "ExtensionServer") -> None:
+    async def refresh(self, server: ExtensionServer) -> None:
         """Refreshes the OpenAPI document URL of an extension server."""
         found = self._sync_documents().get(server.group_version)
         if found is not None:
@@ -121,6 +119,6 @@ class ExtensionServerOpenAPIProvider:
     async def fetch_v3(self, path: str, target: str) -> HttpResponse:
         return await next(each for each in self._known.values() if each.path == path).fetch_v3(target)
 
-    async def fetch_v2(self) -> "Sequence[ExtensionServerDocument]":
+    async def fetch_v2(self) -> Sequence[ExtensionServerDocument]:
         found = await asyncio.gather(*(each.fetch_v2() for each in self._sync_documents().values()))
         return [document for document in found if document is not None]

@@ -3,7 +3,7 @@ don't use this module; they are proxied to the extension server.
 """
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from urllib.parse import quote, urlencode
 
 from kube.api.discovery import DiscoveryDocuments
@@ -16,9 +16,7 @@ from kube.apiserver.storage.interface import ListOptions, ListResult, StoredObje
 from kube.apiserver.webhook.errors import OutgoingRequestError, error_from_response
 from kube.client.http import codec as http_codec
 from kube.client.interface import ApiRequest, Verb
-
-if TYPE_CHECKING:
-    from kube.apiserver.aggregator.extension_server import ExtensionServer
+lazy from kube.apiserver.aggregator.extension_server import ExtensionServer
 
 Find = Callable[[str, str], "ExtensionServer | None"]
 """Returns the extension server for a group and version."""

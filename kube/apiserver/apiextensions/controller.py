@@ -5,7 +5,7 @@ the semantics: the controllers of apiextensions-apiserver (status, establish, fi
 """
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -30,9 +30,7 @@ from kube.base.concurrency.backpressure import Backlog
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.client.typed import TypedClient
-
-if TYPE_CHECKING:
-    from kube.apiserver.apiextensions.serving import CrdInstaller
+lazy from kube.apiserver.apiextensions.serving import CrdInstaller
 
 _BACKOFF: Final = Backoff(initial=0.02, cap=5.0)
 _CLEANUP_SECONDS: Final = 60.0
@@ -57,7 +55,7 @@ class CrdController:
     def __init__(
         self,
         storage: Storage,
-        serving: "Callable[[], CrdInstaller]",
+        serving: Callable[[], CrdInstaller],
         client: TypedClient,
         *,
         clock: Clock,

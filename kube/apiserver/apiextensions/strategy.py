@@ -6,7 +6,7 @@ Source of the semantics: apiextensions-apiserver's pkg/registry/customresource (
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -34,9 +34,7 @@ from kube.apimachinery.names import check_label_key, name_is_dns_subdomain
 from kube.apimachinery.serializer import is_json_equal
 from kube.apiserver.registry.context import RequestContext, Undo
 from kube.apiserver.registry.strategy import RegistryStrategy, StatusStrategy, with_generation
-
-if TYPE_CHECKING:
-    from kube.api.apiextensions.rule_evaluation import RuleValidator
+lazy from kube.api.apiextensions.rule_evaluation import RuleValidator
 
 _ERROR_TYPES_BLOCKING_CEL: Final = frozenset(
     (
@@ -106,10 +104,8 @@ class CustomResourceStrategy(RegistryStrategy):
         return objects
 
     @cached_property
-    def rule_validator(self) -> "RuleValidator | None":
+    def rule_validator(self) -> RuleValidator | None:
         """The validator for the CRD's CEL rules, or None if there are no rules."""
-        from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # lazy import: the CEL compiler takes 20 ms to load
-
         source = self.objects.source
         return None if source is None else RuleValidator.from_schema(source)
 

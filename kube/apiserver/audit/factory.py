@@ -1,7 +1,6 @@
 """Builds the Auditor and its backends from the audit options."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from kube.apiserver.audit.events import AuditBackend, Auditor
 from kube.apiserver.audit.log import LogFile
@@ -10,15 +9,13 @@ from kube.apiserver.audit.webhook import WebhookBackend
 from kube.apiserver.authorization.interface import Authorizer
 from kube.base.clock import Clock
 from kube.base.metrics import Metrics
-
-if TYPE_CHECKING:
-    from kube.apiserver.webhook.client import WebhookClient
+lazy from kube.apiserver.webhook.client import WebhookClient
 
 
 def create_auditor(
     options: AuditOptions,
     authorizer: Authorizer,
-    client: "Callable[[], WebhookClient]",
+    client: Callable[[], WebhookClient],
     clock: Clock,
     metrics: Metrics,
 ) -> Auditor:

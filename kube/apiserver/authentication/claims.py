@@ -25,7 +25,7 @@ USER: Final = "user"
 
 Claims = Mapping[str, Any]
 
-_CEL_VARIABLE_TYPES: Final = {CLAIMS: map_of(STRING, DYN), USER: USER_INFO}
+_CEL_VARIABLE_TYPES: Final = frozendict({CLAIMS: map_of(STRING, DYN), USER: USER_INFO})
 
 
 @memoize(256)

@@ -3,15 +3,13 @@
 Source of the semantics: k8s.io/apiserver/pkg/authentication, and the page "Authenticating".
 """
 
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 from msgspec import Struct, field
 from msgspec.structs import replace
+lazy from multidict import CIMultiDict
 
 from kube.api.types.authentication_v1 import UserInfo
-
-if TYPE_CHECKING:
-    from multidict import CIMultiDict
 
 ALL_AUTHENTICATED: Final = "system:authenticated"
 ALL_UNAUTHENTICATED: Final = "system:unauthenticated"
@@ -48,7 +46,7 @@ class Credentials(Struct, frozen=True):
     """The request path, which determines whether anonymous access is allowed."""
     warnings: list[str] = field(default_factory=list)
     """Authenticators append warnings for the client to this list."""
-    headers: "CIMultiDict[str] | None" = None
+    headers: "CIMultiDict[str] | None" = None  # noqa: UP037  # keeps the import lazy
     """The request headers, in which an authenticating proxy may identify the user."""
 
     @property

@@ -21,18 +21,24 @@ from kube.apiserver.pki import HAS_DETERMINISTIC_ECDSA
 
 AnyPublicKey = rsa.RSAPublicKey | ec.EllipticCurvePublicKey
 
-_HASHES: Final[Mapping[str, hashes.HashAlgorithm]] = {
-    "256": hashes.SHA256(),
-    "384": hashes.SHA384(),
-    "512": hashes.SHA512(),
-}
-_CURVES: Final = {
-    "secp256r1": ("P-256", "ES256"),
-    "secp384r1": ("P-384", "ES384"),
-    "secp521r1": ("P-521", "ES512"),
-}
+_HASHES: Final[Mapping[str, hashes.HashAlgorithm]] = frozendict(
+    {
+        "256": hashes.SHA256(),
+        "384": hashes.SHA384(),
+        "512": hashes.SHA512(),
+    }
+)
+_CURVES: Final = frozendict(
+    {
+        "secp256r1": ("P-256", "ES256"),
+        "secp384r1": ("P-384", "ES384"),
+        "secp521r1": ("P-521", "ES512"),
+    }
+)
 """Maps each curve to its JWK name and its signing algorithm."""
-_CURVES_BY_NAME: Final = {"P-256": ec.SECP256R1(), "P-384": ec.SECP384R1(), "P-521": ec.SECP521R1()}
+_CURVES_BY_NAME: Final = frozendict(
+    {"P-256": ec.SECP256R1(), "P-384": ec.SECP384R1(), "P-521": ec.SECP521R1()}
+)
 ALGORITHMS: Final = ("RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "PS256", "PS384", "PS512")
 
 

@@ -33,7 +33,7 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
     """A token must be valid for one of these audiences. Defaults to the service account issuers."""
     configuration: AuthenticationConfiguration = AuthenticationConfiguration()
     """Configures external JWT issuers and anonymous access."""
-    changes: "Callable[[], AuthenticationConfiguration | None] | None" = None
+    changes: Callable[[], AuthenticationConfiguration | None] | None = None
     """Returns the reloaded configuration if its file has changed. Raises ConfigurationError or OSError."""
     webhook: ReviewWebhook | None = None
     """The TokenReview webhook for tokens that this server cannot verify itself."""

@@ -4,19 +4,17 @@ Source of the semantics: k8s.io/apiserver/pkg/authentication/request/headerreque
 """
 
 from collections.abc import MutableMapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from urllib.parse import unquote
 
 from msgspec import Struct
+lazy from multidict import CIMultiDict
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.authentication.interface import Authenticator, Credentials, InvalidCredentialsError
 from kube.base.cache import LruCache
 from kube.base.settings import check_fields, string_to_tuple
 from kube.base.wire import certificate as x509
-
-if TYPE_CHECKING:
-    from multidict import CIMultiDict
 
 _CACHE_SIZE: Final = 1024
 
@@ -72,7 +70,7 @@ class ProxyAuthenticator:
             )
         return owner
 
-    def _pop_user_headers(self, headers: "CIMultiDict[str]") -> UserInfo | None:
+    def _pop_user_headers(self, headers: CIMultiDict[str]) -> UserInfo | None:
         """Returns the user identified by the proxy headers, and removes those headers from the request.
 
         The headers are removed even if the client is not a trusted proxy, because extension servers would

@@ -26,7 +26,7 @@ class ClaimReference(Struct, frozen=True, omit_defaults=True):
     uid: str = ""
 
     @classmethod
-    def from_metadata(cls, meta: ObjectMeta) -> "ClaimReference":
+    def from_metadata(cls, meta: ObjectMeta) -> ClaimReference:
         return cls(meta.name, meta.uid)
 
 

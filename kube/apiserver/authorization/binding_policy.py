@@ -4,7 +4,6 @@ Rules are written in the format that the `policy` module describes.
 """
 
 from collections.abc import Mapping
-from types import MappingProxyType
 from typing import Final
 
 from kube.api.types.rbac_v1 import PolicyRule
@@ -14,7 +13,7 @@ from kube.apiserver.authorization.policy import EVENTS, READ, build_policy_rule
 _USER: Final = "User"
 _GROUP_KIND: Final = "Group"
 
-CLUSTER_BINDINGS: Final[Mapping[str, tuple[tuple[str, str], ...]]] = MappingProxyType(
+CLUSTER_BINDINGS: Final[Mapping[str, tuple[tuple[str, str], ...]]] = frozendict(
     {
         "cluster-admin": ((_GROUP_KIND, identities.MASTERS),),
         "system:monitoring": ((_GROUP_KIND, identities.MONITORING),),
@@ -40,7 +39,7 @@ subject is ("User", name), ("Group", name) or (namespace, service account name).
 `system:node` has no subjects, because kubelets are authorized by the Node authorizer.
 """
 
-NAMESPACE_ROLES: Final[Mapping[tuple[str, str], tuple[PolicyRule, ...]]] = MappingProxyType(
+NAMESPACE_ROLES: Final[Mapping[tuple[str, str], tuple[PolicyRule, ...]]] = frozendict(
     {
         ("kube-system", "extension-apiserver-authentication-reader"): (
             build_policy_rule(READ, "core", "configmaps", "extension-apiserver-authentication"),
@@ -70,42 +69,40 @@ NAMESPACE_ROLES: Final[Mapping[tuple[str, str], tuple[PolicyRule, ...]]] = Mappi
 )
 """Maps each default Role's (namespace, name) to its rules."""
 
-NAMESPACE_BINDINGS: Final[Mapping[tuple[str, str], tuple[str, tuple[tuple[str, str], ...]]]] = (
-    MappingProxyType(
-        {
-            ("kube-system", "system::extension-apiserver-authentication-reader"): (
-                "extension-apiserver-authentication-reader",
-                ((_USER, identities.CONTROLLER_MANAGER), (_USER, identities.SCHEDULER)),
+NAMESPACE_BINDINGS: Final[Mapping[tuple[str, str], tuple[str, tuple[tuple[str, str], ...]]]] = frozendict(
+    {
+        ("kube-system", "system::extension-apiserver-authentication-reader"): (
+            "extension-apiserver-authentication-reader",
+            ((_USER, identities.CONTROLLER_MANAGER), (_USER, identities.SCHEDULER)),
+        ),
+        ("kube-system", "system::leader-locking-kube-controller-manager"): (
+            "system::leader-locking-kube-controller-manager",
+            (
+                (_USER, identities.CONTROLLER_MANAGER),
+                ("kube-system", "kube-controller-manager"),
+                ("kube-system", "leader-election-controller"),
             ),
-            ("kube-system", "system::leader-locking-kube-controller-manager"): (
-                "system::leader-locking-kube-controller-manager",
-                (
-                    (_USER, identities.CONTROLLER_MANAGER),
-                    ("kube-system", "kube-controller-manager"),
-                    ("kube-system", "leader-election-controller"),
-                ),
-            ),
-            ("kube-system", "system::leader-locking-kube-scheduler"): (
-                "system::leader-locking-kube-scheduler",
-                ((_USER, identities.SCHEDULER), ("kube-system", "kube-scheduler")),
-            ),
-            ("kube-system", "system:controller:bootstrap-signer"): (
-                "system:controller:bootstrap-signer",
-                (("kube-system", "bootstrap-signer"),),
-            ),
-            ("kube-system", "system:controller:cloud-provider"): (
-                "system:controller:cloud-provider",
-                (("kube-system", "cloud-provider"),),
-            ),
-            ("kube-system", "system:controller:token-cleaner"): (
-                "system:controller:token-cleaner",
-                (("kube-system", "token-cleaner"),),
-            ),
-            ("kube-public", "system:controller:bootstrap-signer"): (
-                "system:controller:bootstrap-signer",
-                (("kube-system", "bootstrap-signer"),),
-            ),
-        }
-    )
+        ),
+        ("kube-system", "system::leader-locking-kube-scheduler"): (
+            "system::leader-locking-kube-scheduler",
+            ((_USER, identities.SCHEDULER), ("kube-system", "kube-scheduler")),
+        ),
+        ("kube-system", "system:controller:bootstrap-signer"): (
+            "system:controller:bootstrap-signer",
+            (("kube-system", "bootstrap-signer"),),
+        ),
+        ("kube-system", "system:controller:cloud-provider"): (
+            "system:controller:cloud-provider",
+            (("kube-system", "cloud-provider"),),
+        ),
+        ("kube-system", "system:controller:token-cleaner"): (
+            "system:controller:token-cleaner",
+            (("kube-system", "token-cleaner"),),
+        ),
+        ("kube-public", "system:controller:bootstrap-signer"): (
+            "system:controller:bootstrap-signer",
+            (("kube-system", "bootstrap-signer"),),
+        ),
+    }
 )
 """Maps each default RoleBinding's (namespace, name) to its role and subjects."""

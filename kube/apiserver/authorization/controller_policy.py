@@ -5,7 +5,6 @@ additional controllers. The format is the same as in `policy`.
 """
 
 from collections.abc import Mapping
-from types import MappingProxyType
 from typing import Final
 
 from kube.api.types.rbac_v1 import PolicyRule
@@ -31,7 +30,7 @@ _SIGNERS: Final = (
     " kubernetes.io/kube-apiserver-client-kubelet kubernetes.io/kubelet-serving"
 )
 
-CONTROLLERS: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
+CONTROLLERS: Final[Mapping[str, tuple[PolicyRule, ...]]] = frozendict({
     "attachdetach-controller": (
         build_policy_rule("list watch", "core", "persistentvolumes persistentvolumeclaims"),
         build_policy_rule(READ, "core", "nodes"),

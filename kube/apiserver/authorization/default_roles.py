@@ -7,7 +7,6 @@ ClusterRoles".
 
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
-from types import MappingProxyType
 from typing import Final
 
 from msgspec.structs import replace
@@ -32,10 +31,10 @@ from kube.apiserver.authorization.rbac import GROUP, AnyBinding, AnyRole
 CONTROLLER_PREFIX: Final = "system:controller:"
 CONTROLLER_NAMESPACE: Final = "kube-system"
 
-LABELS: Final[Mapping[str, str]] = MappingProxyType({"kubernetes.io/bootstrapping": "rbac-defaults"})
+LABELS: Final[Mapping[str, str]] = frozendict({"kubernetes.io/bootstrapping": "rbac-defaults"})
 AUTO_UPDATE: Final = "rbac.authorization.kubernetes.io/autoupdate"
 """Setting this annotation to `false` stops the server from reconciling a default role or binding."""
-_ANNOTATIONS: Final[Mapping[str, str]] = MappingProxyType({AUTO_UPDATE: "true"})
+_ANNOTATIONS: Final[Mapping[str, str]] = frozendict({AUTO_UPDATE: "true"})
 
 _Rules = Mapping[str, tuple[PolicyRule, ...]]
 

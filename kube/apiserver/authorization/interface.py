@@ -140,7 +140,7 @@ def _merge_verdicts(undecided: tuple[AuthorizationVerdict, ...]) -> Authorizatio
 
 
 async def authorize_or_raise(
-    authorizer: Authorizer, attributes: Attributes, timer: "AuthorizationTimer | None" = None
+    authorizer: Authorizer, attributes: Attributes, timer: AuthorizationTimer | None = None
 ) -> None:
     """Raises ApiError (403) with the authorizer's reason if the request is not allowed, or AuthorizerError if
     authorization failed.

@@ -56,13 +56,15 @@ _READ_VERBS: Final = frozenset(("get", "list", "watch"))
 _SINGLE_OBJECT_VERBS: Final = frozenset(("get", "create", "update", "patch", "delete"))
 _UPDATE_VERBS: Final = frozenset(("update", "patch"))
 
-_POD_REFERENCE_GETTERS: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {
-    "configmaps": references.pod_config_map_names,
-    "persistentvolumeclaims": references.pod_pvc_names,
-    "resourceclaims": references.pod_resource_claim_names,
-    "secrets": references.pod_secret_names,
-    "serviceaccounts": lambda pod: (pod.spec.service_account_name,),
-}
+_POD_REFERENCE_GETTERS: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = frozendict(
+    {
+        "configmaps": references.pod_config_map_names,
+        "persistentvolumeclaims": references.pod_pvc_names,
+        "resourceclaims": references.pod_resource_claim_names,
+        "secrets": references.pod_secret_names,
+        "serviceaccounts": lambda pod: (pod.spec.service_account_name,),
+    }
+)
 
 
 def node_name_from_user(user: UserInfo) -> str | None:

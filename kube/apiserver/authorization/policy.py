@@ -9,7 +9,6 @@ In a rule, the verbs, API groups and resources are each a space-separated string
 """
 
 from collections.abc import Mapping
-from types import MappingProxyType
 from typing import Final
 
 from kube.api.types.rbac_v1 import PolicyRule
@@ -197,7 +196,7 @@ def _signer_approver_rules(signer: str) -> tuple[PolicyRule, ...]:
 _CSR: Final = "system:certificates.k8s.io:certificatesigningrequests"
 _CERTIFICATES: Final = "system:certificates.k8s.io"
 
-RULES: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
+RULES: Final[Mapping[str, tuple[PolicyRule, ...]]] = frozendict({
     "cluster-admin": (build_policy_rule("*", "*", "*"), PolicyRule(verbs=("*",), non_resource_urls=("*",))),
     "system:discovery": (
         build_non_resource_rule(*_HEALTH_PATHS, *_VERSION_PATHS, "/openapi", "/openapi/*", "/api", "/api/*", "/apis", "/apis/*"),
@@ -291,7 +290,7 @@ AGGREGATE_LABEL: Final = f"{GROUP}/aggregate-to-"
 AGGREGATED: Final = ("admin", "edit", "view")
 """The ClusterRoles that aggregate the rules of all ClusterRoles labelled `aggregate-to-NAME`."""
 
-AGGREGATES_TO: Final[Mapping[str, str]] = MappingProxyType(
+AGGREGATES_TO: Final[Mapping[str, str]] = frozendict(
     {
         "edit": "admin",
         "view": "edit",

@@ -8,15 +8,17 @@ from typing import Any, Final
 from kube.apimachinery import fields, labels
 from kube.apiserver.authorization.interface import Attributes
 
-_OPERATORS: Final = {
-    labels.IN: "In",
-    labels.EQUALS: "In",
-    labels.DOUBLE_EQUALS: "In",
-    labels.NOT_IN: "NotIn",
-    labels.NOT_EQUALS: "NotIn",
-    labels.EXISTS: "Exists",
-    labels.DOES_NOT_EXIST: "DoesNotExist",
-}
+_OPERATORS: Final = frozendict(
+    {
+        labels.IN: "In",
+        labels.EQUALS: "In",
+        labels.DOUBLE_EQUALS: "In",
+        labels.NOT_IN: "NotIn",
+        labels.NOT_EQUALS: "NotIn",
+        labels.EXISTS: "Exists",
+        labels.DOES_NOT_EXIST: "DoesNotExist",
+    }
+)
 """Maps label selector operators to their names in a SubjectAccessReview."""
 
 

@@ -5,7 +5,7 @@ Source of the semantics: the page "Webhook Mode", and plugin/pkg/authorizer/webh
 
 import re
 from hashlib import sha256
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
@@ -30,9 +30,8 @@ from kube.apiserver.webhook.review import ReviewWebhookClient
 from kube.base.cache import LruCache
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
-
-if TYPE_CHECKING:
-    from kube.apiserver.authorization.match_conditions import ConditionMatcher
+lazy from kube.apiserver.authorization import match_conditions
+lazy from kube.apiserver.authorization.match_conditions import ConditionMatcher
 
 _SELECTOR: Final = re.compile(r"resourceAttributes\.\??(field|label)Selector")
 _CACHE_SIZE: Final = 8192
@@ -61,8 +60,6 @@ class WebhookAuthorizer:
         self._clock = clock
         self._matcher: ConditionMatcher | None = None
         if options.match_conditions:
-            from kube.apiserver.authorization import match_conditions  # noqa: PLC0415  # lazy import: avoids loading CEL unless needed
-
             self._matcher = match_conditions.ConditionMatcher(options.match_conditions)
         self._on_error = Decision.DENY if options.denies_on_error else Decision.NO_OPINION
         # Cache keys are hashes, because anyone can send very long paths and selectors.

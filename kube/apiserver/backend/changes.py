@@ -52,7 +52,7 @@ class _PutUpdatePlan(ObjectUpdatePlan, frozen=True):
 
 
 class _PatchUpdatePlan(ObjectUpdatePlan, frozen=True):
-    patcher: "patch.Patcher"
+    patcher: patch.Patcher
 
     async def compute_new_object(self, stored: StoredObjectVersion | None, ctx: RequestContext) -> ApiObject:
         if stored is None:

@@ -6,7 +6,7 @@ an exception. The webhook is then called, and the computation is run again.
 """
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -16,8 +16,6 @@ from kube.apimachinery.serializer import encode
 from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.rest import Registry
 from kube.base.concurrency.offload import offload
-
-T = TypeVar("T")
 
 Key = tuple[str, str, bytes]
 """The cache key of a conversion: (target API version, source API version, encoded object)."""
@@ -59,7 +57,7 @@ class WebhookConversions:
             raise _ConversionNeededError(key)
         return found
 
-    async def run_retrying_after_conversions(self, ctx: RequestContext, work: Callable[[], T]) -> T:
+    async def run_retrying_after_conversions[T](self, ctx: RequestContext, work: Callable[[], T]) -> T:
         """Calls `work`. Whenever `work` needs a conversion that is not cached, calls the conversion webhook
         and runs `work` again. Raises ApiError if the webhook fails.
         """

@@ -27,7 +27,7 @@ from kube.base.concurrency.cost import charge_loop_work_budget
 from kube.base.concurrency.offload import offload
 
 CBOR: Final = "application/cbor"
-_AS_JSON: Final = {CBOR: JSON, "application/apply-patch+cbor": "application/apply-patch+yaml"}
+_AS_JSON: Final = frozendict({CBOR: JSON, "application/apply-patch+cbor": "application/apply-patch+yaml"})
 _IN_ACCEPT: Final = re.compile(r"application/cbor(?![\w+-])")
 _SELF_DESCRIBED: Final = b"\xd9\xd9\xf7"
 _INT64: Final = range(-(2**63), 2**63)

@@ -9,7 +9,7 @@ import logging
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Sequence
 from functools import partial
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -61,18 +61,12 @@ from kube.base.concurrency.backpressure import BACKPRESSURE, get_backpressure
 from kube.base.concurrency.cost import IS_LENGTHY
 from kube.base.concurrency.offload import offload
 from kube.base.logging import get_logger
-from kube.base.on_demand import LazyModule
 from kube.base.unpatched import asyncio
-
-if TYPE_CHECKING:
-    from kube.apiserver import cors
-    from kube.apiserver.audit.events import Auditor
-    from kube.apiserver.endpoints import cbor
-    from kube.apiserver.flowcontrol import max_in_flight
-else:
-    cbor = LazyModule("kube.apiserver.endpoints.cbor")
-    cors = LazyModule("kube.apiserver.cors")
-    max_in_flight = LazyModule("kube.apiserver.flowcontrol.max_in_flight")
+lazy from kube.apiserver import cors
+lazy from kube.apiserver.audit.events import Auditor
+lazy from kube.apiserver.endpoints import cbor
+lazy from kube.apiserver.flowcontrol import max_in_flight
+lazy from kube.base.extras import build_pip_install_command
 
 REQUEST_TIMEOUT: Final = 60.0
 """The time limit of a request in seconds, except for watches (upstream's --request-timeout)."""
@@ -126,12 +120,12 @@ Filter = Callable[[Inner, RequestState], Awaitable[HandlerResponse]]
 
 
 def iter_filters(
-    reporting: "ReportingFilters",
-    access: "AccessFilters",
-    limits: "LimitFilters",
-    router: "RequestRouter",
+    reporting: ReportingFilters,
+    access: AccessFilters,
+    limits: LimitFilters,
+    router: RequestRouter,
     *,
-    auditor: "Auditor | None" = None,
+    auditor: Auditor | None = None,
     trace: Filter | None = None,
     test_bench: Sequence[Filter] = (),
     tuning: Tuning = DEFAULT_TUNING,
@@ -412,7 +406,7 @@ class LimitFilters:
         return response
 
     async def limit_in_flight(
-        self, slots: "max_in_flight.MaxInFlight", inner: Inner, exchange: RequestState
+        self, slots: max_in_flight.MaxInFlight, inner: Inner, exchange: RequestState
     ) -> HandlerResponse:
         """Applies the max-in-flight limit, which is used when priority and fairness is disabled."""
         info = exchange.info
@@ -481,8 +475,6 @@ class RequestRouter:
 
 def _require_cbor_package() -> None:
     if find_spec("cbor2") is None:
-        from kube.base.extras import build_pip_install_command  # noqa: PLC0415  # lazy import: only for this message
-
         raise ConfigurationError(
             f"CBORServingAndStorage needs a package: {build_pip_install_command('cbor2')}"
         )
@@ -503,7 +495,7 @@ async def _decode_cbor(router: RequestRouter, inner: Inner, exchange: RequestSta
     return await inner(exchange)
 
 
-async def _apply_cors(policy: "cors.CorsPolicy", inner: Inner, exchange: RequestState) -> HandlerResponse:
+async def _apply_cors(policy: cors.CorsPolicy, inner: Inner, exchange: RequestState) -> HandlerResponse:
     headers = policy.response_headers(exchange.request.header("Origin"))
     exchange.headers.extend(headers)
     if headers and exchange.request.method == "OPTIONS":  # a preflight request has no credentials
@@ -526,7 +518,7 @@ async def _prevent_compression(inner: Inner, exchange: RequestState) -> HandlerR
     return response
 
 
-async def _audit_response(auditor: "Auditor", inner: Inner, exchange: RequestState) -> HandlerResponse:
+async def _audit_response(auditor: Auditor, inner: Inner, exchange: RequestState) -> HandlerResponse:
     """Writes the response to the audit log, even if authentication failed."""
     request = exchange.request
     try:
@@ -548,7 +540,7 @@ async def _audit_response(auditor: "Auditor", inner: Inner, exchange: RequestSta
     return response
 
 
-async def _begin_audit_record(auditor: "Auditor", inner: Inner, exchange: RequestState) -> HandlerResponse:
+async def _begin_audit_record(auditor: Auditor, inner: Inner, exchange: RequestState) -> HandlerResponse:
     """Starts the request's audit record, if the audit policy selects the request."""
     request = exchange.request
     request.audit = auditor.log_request_received(

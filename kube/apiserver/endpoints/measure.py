@@ -19,12 +19,14 @@ _READ_VERBS: Final = frozenset({"get", "list", "watch"})
 _STREAMING_SUBRESOURCES: Final = frozenset({"attach", "exec", "log", "portforward", "proxy"})
 """Subresources whose requests, like watches, can stay open indefinitely."""
 _APPLY_CONTENT_TYPE: Final = "application/apply-patch+yaml"
-_MEASURED_PATHS: Final = {
-    "/healthz": "/healthz",
-    "/livez": "/livez",
-    "/readyz": "/readyz",
-    "/openapi/v3": "openapi/v3",
-}
+_MEASURED_PATHS: Final = frozendict(
+    {
+        "/healthz": "/healthz",
+        "/livez": "/livez",
+        "/readyz": "/readyz",
+        "/openapi/v3": "openapi/v3",
+    }
+)
 """Maps each measured non-resource path to its ``subresource`` label."""
 HTTP_TOO_MANY_REQUESTS: Final = 429
 _SERIES_CACHE_SIZE: Final = 4096

@@ -30,16 +30,18 @@ PATCH_TYPES: Final = (
     "application/apply-patch+yaml",
 )
 
-_OFFERED_MEDIA_TYPES: Final = {
-    (True, False): MEDIA_TYPES,
-    (False, False): _TEXT_TYPES,
-    (True, True): (JSON, PROTOBUF),
-    (False, True): (JSON,),
-}
+_OFFERED_MEDIA_TYPES: Final = frozendict(
+    {
+        (True, False): MEDIA_TYPES,
+        (False, False): _TEXT_TYPES,
+        (True, True): (JSON, PROTOBUF),
+        (False, True): (JSON,),
+    }
+)
 """Maps (supports protobuf, is a watch stream) to the media types offered."""
 
 _FORMAT_BY_MEDIA_TYPE: Final[dict[str, Media]] = {JSON: "json", YAML: "yaml", PROTOBUF: "protobuf"}
-_MEDIA_TYPE_BY_FORMAT: Final = {media: name for name, media in _FORMAT_BY_MEDIA_TYPE.items()}
+_MEDIA_TYPE_BY_FORMAT: Final = frozendict({media: name for name, media in _FORMAT_BY_MEDIA_TYPE.items()})
 _TRANSFORM_KINDS: Final = ("Table", "PartialObjectMetadata", "PartialObjectMetadataList")
 _META_VERSIONS: Final = ("v1", "v1beta1")
 

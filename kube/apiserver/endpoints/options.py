@@ -6,7 +6,7 @@ its first value counts.
 """
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec import Struct
 from msgspec.structs import fields, replace
@@ -22,14 +22,8 @@ from kube.apimachinery.time import Time, TimeError
 from kube.apiserver.endpoints.requestinfo import parse_query_bool
 from kube.apiserver.http.messages import Query, first_query_value
 from kube.base.cache import memoize
-from kube.base.on_demand import LazyModule
 from kube.client.interface import NO_OPTIONS, RequestOptions
-
-if TYPE_CHECKING:
-    from kube.apiserver.registry import deletion
-else:  # lazy, so that the kubelet server can use this module without importing the registry
-    deletion = LazyModule("kube.apiserver.registry.deletion")
-
+lazy from kube.apiserver.registry import deletion
 
 MAX_FIELD_MANAGER: Final = 128
 FIELD_VALIDATION: Final = ("", "Ignore", "Strict", "Warn")
@@ -255,24 +249,26 @@ def _parse_ports(query: Query, key: str) -> tuple[int, ...]:
     return tuple(int(number) for number in numbers)
 
 
-_PARAMETERS: Final[Mapping[str, Callable[[Query, str], Any]]] = {
-    "command": lambda query, key: tuple(query[key]),
-    "container": first_query_value,
-    "follow": _parse_bool,
-    "insecureSkipTLSVerifyBackend": _parse_bool,
-    "limitBytes": _parse_int,
-    "ports": _parse_ports,
-    "previous": _parse_bool,
-    "sinceSeconds": _parse_int,
-    "sinceTime": _parse_time,
-    "stderr": _parse_bool,
-    "stdin": _parse_bool,
-    "stdout": _parse_bool,
-    "stream": first_query_value,
-    "tailLines": _parse_int,
-    "timestamps": _parse_bool,
-    "tty": _parse_bool,
-}
+_PARAMETERS: Final[Mapping[str, Callable[[Query, str], Any]]] = frozendict(
+    {
+        "command": lambda query, key: tuple(query[key]),
+        "container": first_query_value,
+        "follow": _parse_bool,
+        "insecureSkipTLSVerifyBackend": _parse_bool,
+        "limitBytes": _parse_int,
+        "ports": _parse_ports,
+        "previous": _parse_bool,
+        "sinceSeconds": _parse_int,
+        "sinceTime": _parse_time,
+        "stderr": _parse_bool,
+        "stdin": _parse_bool,
+        "stdout": _parse_bool,
+        "stream": first_query_value,
+        "tailLines": _parse_int,
+        "timestamps": _parse_bool,
+        "tty": _parse_bool,
+    }
+)
 """Maps each query parameter name to its parser, for all options types."""
 
 

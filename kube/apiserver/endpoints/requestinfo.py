@@ -14,14 +14,16 @@ from kube.apimachinery.errors import ApiError, generic_server_response, method_n
 from kube.apiserver.http.messages import NO_QUERY, Query, first_query_value
 from kube.base.cache import memoize
 
-_VERBS: Final = {
-    "POST": "create",
-    "GET": "get",
-    "HEAD": "get",
-    "PUT": "update",
-    "PATCH": "patch",
-    "DELETE": "delete",
-}
+_VERBS: Final = frozendict(
+    {
+        "POST": "create",
+        "GET": "get",
+        "HEAD": "get",
+        "PUT": "update",
+        "PATCH": "patch",
+        "DELETE": "delete",
+    }
+)
 _VERBS_REQUIRING_NAME: Final = frozenset({"get", "update", "patch", "delete"})
 _LIST_AND_WATCH_VERBS: Final = frozenset({"list", "watch"})
 _NAMESPACE_SUBRESOURCES: Final = frozenset({"status", "finalize"})

@@ -26,10 +26,12 @@ from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
 INCLUDE_OBJECT: Final = ("Metadata", "None", "Object")
 META_GROUP: Final = "meta.k8s.io"
 _NULL: Final = Raw(b"null")
-_STORAGE_TYPE_FOR_PRINTING: Final[Mapping[type, type]] = {
-    autoscaling_v1.HorizontalPodAutoscaler: autoscaling_v2.HorizontalPodAutoscaler,
-    events_v1.Event: core_v1.Event,
-}
+_STORAGE_TYPE_FOR_PRINTING: Final[Mapping[type, type]] = frozendict(
+    {
+        autoscaling_v1.HorizontalPodAutoscaler: autoscaling_v2.HorizontalPodAutoscaler,
+        events_v1.Event: core_v1.Event,
+    }
+)
 """Maps API types to their storage version, which is what the table printers expect."""
 
 

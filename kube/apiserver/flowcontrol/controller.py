@@ -6,7 +6,7 @@ watch caches when they change.
 
 import time
 from collections.abc import Iterator, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from kube.api.types.flowcontrol_v1 import FlowSchema, PriorityLevelConfiguration
 from kube.apimachinery.errors import ApiError
@@ -29,8 +29,6 @@ from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
 from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
-
-T = TypeVar("T")
 
 # Seats alone can't limit CPU load: a GET finishes without yielding, so one seat can serve any number of GETs.
 # Requests over this second limit are queued too.
@@ -158,7 +156,7 @@ class FlowController:
             self._schedule_work_counter_reset()
         return waiter
 
-    def count_chunks_toward_work_limit(self, flow: Flow, pieces: Iterator[T]) -> Iterator[T]:
+    def count_chunks_toward_work_limit[T](self, flow: Flow, pieces: Iterator[T]) -> Iterator[T]:
         """Yields the chunks of a long response, and counts each toward the priority level's work limit."""
         # Take no concurrency seat here, because a stalled client would hold the seat forever.
         for piece in pieces:

@@ -15,15 +15,17 @@ _AUTO_UPDATE: Final = "apf.kubernetes.io/autoupdate-spec"
 
 _MANDATORY: Final = ("exempt", "catch-all")
 
-_LEVELS: Final = {
-    "system": (30, 33, (64, 6, 50)),
-    "node-high": (40, 25, (64, 6, 50)),
-    "leader-election": (10, 0, (16, 4, 50)),
-    "workload-high": (40, 50, (128, 6, 50)),
-    "workload-low": (100, 90, (128, 6, 50)),
-    "global-default": (20, 50, (128, 6, 50)),
-    "catch-all": (5, 0, None),
-}
+_LEVELS: Final = frozendict(
+    {
+        "system": (30, 33, (64, 6, 50)),
+        "node-high": (40, 25, (64, 6, 50)),
+        "leader-election": (10, 0, (16, 4, 50)),
+        "workload-high": (40, 50, (128, 6, 50)),
+        "workload-low": (100, 90, (128, 6, 50)),
+        "global-default": (20, 50, (128, 6, 50)),
+        "catch-all": (5, 0, None),
+    }
+)
 """Maps each level's name to (shares, lendable percent, queuing settings). The queuing settings are (queues,
 hand size, queue length limit). A level without queues rejects excess requests.
 """

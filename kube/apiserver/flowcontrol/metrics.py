@@ -14,20 +14,24 @@ from kube.base.metrics import Counter, Gauge, Histogram, Metrics, Reading
 _LABELS: Final = ("priority_level", "flow_schema")
 _LATENCY_BUCKETS: Final = (0.0, 0.005, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 15.0, 30.0)
 _QUEUE_LENGTH_BUCKETS: Final = (0, 10, 25, 50, 100, 250, 500, 1000)
-_EXECUTING_GAUGES: Final = {
-    "current_executing_requests": "Requests that have a seat.",
-    "current_executing_seats": "Seats in use.",
-    "request_concurrency_in_use": "Seats in use; current_executing_seats is its new name.",
-}
-_SEAT_LIMIT_GAUGES: Final[Mapping[str, tuple[str, Callable[[PriorityLevel], float]]]] = {
-    "nominal_limit_seats": ("The priority level's nominal seats.", lambda level: level.limits.nominal),
-    "request_concurrency_limit": (
-        "The priority level's nominal seats; nominal_limit_seats is its new name.",
-        lambda level: level.limits.nominal,
-    ),
-    "lower_limit_seats": ("Seats that no other level can borrow.", lambda level: level.limits.lower),
-    "upper_limit_seats": ("Maximum seats, including borrowed seats.", lambda level: level.limits.upper),
-}
+_EXECUTING_GAUGES: Final = frozendict(
+    {
+        "current_executing_requests": "Requests that have a seat.",
+        "current_executing_seats": "Seats in use.",
+        "request_concurrency_in_use": "Seats in use; current_executing_seats is its new name.",
+    }
+)
+_SEAT_LIMIT_GAUGES: Final[Mapping[str, tuple[str, Callable[[PriorityLevel], float]]]] = frozendict(
+    {
+        "nominal_limit_seats": ("The priority level's nominal seats.", lambda level: level.limits.nominal),
+        "request_concurrency_limit": (
+            "The priority level's nominal seats; nominal_limit_seats is its new name.",
+            lambda level: level.limits.nominal,
+        ),
+        "lower_limit_seats": ("Seats that no other level can borrow.", lambda level: level.limits.lower),
+        "upper_limit_seats": ("Maximum seats, including borrowed seats.", lambda level: level.limits.upper),
+    }
+)
 
 
 class FlowSchemaMetrics(Struct, frozen=True):

@@ -37,6 +37,7 @@ from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.offload import offload
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.unpatched import asyncio
+lazy from kube.apiserver.http.websocket import stream_over_websocket
 
 IDLE_SECONDS: Final = 90.0
 """A connection is closed after this long without data, unless a request is being handled (upstream's IdleTimeout)."""
@@ -259,8 +260,6 @@ class Responder(ABC):
     async def _send_streaming_response(self, request: HttpRequest, response: HttpStream) -> None:
         """Keeps the response open until its source or the server closes the stream."""
         if response.websocket:
-            from kube.apiserver.http.websocket import stream_over_websocket  # noqa: PLC0415  # lazy import: aiohttp takes 0.1 s to import
-
             shrink_write_buffers(self._transport)
             await stream_over_websocket(cast("UpgradableConnection", self), request, response)
             return
@@ -297,7 +296,7 @@ class Responder(ABC):
 class _CancelOnDisconnectStream:
     """A ResponseStreamSource that writes nothing. It cancels a task when the client disconnects or the server stops."""
 
-    def __init__(self, task: "asyncio.Task[Any]") -> None:
+    def __init__(self, task: asyncio.Task[Any]) -> None:
         self._task = task
 
     def on_opened(self, writer: StreamWriter, finish: Callable[[], None]) -> None: ...

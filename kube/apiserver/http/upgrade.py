@@ -3,16 +3,16 @@
 import re
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+lazy from aiohttp import web
 
 from kube.apimachinery.errors import bad_request
 from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, UpgradableConnection
 from kube.base.streams import write_and_drain
 from kube.base.unpatched import asyncio
 from kube.base.wire.channels import SpdyTransport, TcpPipe
-
-if TYPE_CHECKING:
-    from aiohttp import web
+lazy from kube.apiserver.http.websocket import accept_websocket
 
 _VERSIONS: Final = ("13", "8", "7")
 _WEBSOCKET_KEY_PATTERN: Final = re.compile(r"[A-Za-z0-9+/]{22}==")
@@ -27,7 +27,7 @@ def validate_websocket_handshake(request: HttpRequest) -> None:
 
 
 class WebSocketPipe:
-    def __init__(self, socket: "web.WebSocketResponse") -> None:
+    def __init__(self, socket: web.WebSocketResponse) -> None:
         self._socket = socket
 
     async def read(self) -> bytes:
@@ -68,13 +68,12 @@ async def upgrade_and_serve(
     protocol: str,
     *,
     over_spdy: Callable[[SpdyTransport], Awaitable[None]],
-    over_websocket: Callable[["web.WebSocketResponse"], Awaitable[None]],
+    over_websocket: Callable[[web.WebSocketResponse], Awaitable[None]],
 ) -> None:
     """Upgrades to WebSocket or SPDY, whichever the client requested, and serves the client over it."""
     if request.upgrade == "websocket":
-        from kube.apiserver.http.websocket import accept_websocket  # noqa: PLC0415  # lazy import: aiohttp takes 0.1 s to import
 
-        async def serve(socket: "web.WebSocketResponse") -> None:
+        async def serve(socket: web.WebSocketResponse) -> None:
             with connection.cancel_on_disconnect():
                 await over_websocket(socket)
 

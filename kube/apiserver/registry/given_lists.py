@@ -21,16 +21,18 @@ from kube.apiserver.registry.metadata import with_managed_fields
 ListPath = tuple[str, ...]
 """The JSON field names on the path to a list."""
 
-ALWAYS_SERIALIZED_LISTS: Final[Mapping[tuple[str, str], tuple[ListPath, ...]]] = {
-    ("autoscaling/v2", "HorizontalPodAutoscaler"): (("status", "currentMetrics"),),
-    ("discovery.k8s.io/v1", "EndpointSlice"): (("endpoints",), ("ports",)),
-    ("rbac.authorization.k8s.io/v1", "ClusterRole"): (("rules",),),
-    ("rbac.authorization.k8s.io/v1", "Role"): (("rules",),),
-    ("resource.k8s.io/v1", "ResourceClaim"): (("spec", "devices", "requests"),),
-    ("resource.k8s.io/v1", "ResourceClaimTemplate"): (("spec", "spec", "devices", "requests"),),
-    ("storage.k8s.io/v1", "CSINode"): (("spec", "drivers"),),
-    ("v1", "LimitRange"): (("spec", "limits"),),
-}
+ALWAYS_SERIALIZED_LISTS: Final[Mapping[tuple[str, str], tuple[ListPath, ...]]] = frozendict(
+    {
+        ("autoscaling/v2", "HorizontalPodAutoscaler"): (("status", "currentMetrics"),),
+        ("discovery.k8s.io/v1", "EndpointSlice"): (("endpoints",), ("ports",)),
+        ("rbac.authorization.k8s.io/v1", "ClusterRole"): (("rules",),),
+        ("rbac.authorization.k8s.io/v1", "Role"): (("rules",),),
+        ("resource.k8s.io/v1", "ResourceClaim"): (("spec", "devices", "requests"),),
+        ("resource.k8s.io/v1", "ResourceClaimTemplate"): (("spec", "spec", "devices", "requests"),),
+        ("storage.k8s.io/v1", "CSINode"): (("spec", "drivers"),),
+        ("v1", "LimitRange"): (("spec", "limits"),),
+    }
+)
 """The lists that appear in JSON even when empty, by (apiVersion, kind). Lists inside a `listType=atomic` list
 are left out.
 """

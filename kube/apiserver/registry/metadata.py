@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kube.apimachinery.errors import bad_request
 from kube.apimachinery.managedfields.manager import Entries
-from kube.apimachinery.meta.accessor import ObjectT, StoredObject, replace_object, with_metadata
+from kube.apimachinery.meta.accessor import StoredObject, replace_object, with_metadata
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 
 NAMESPACE_MISMATCH: Final = (
@@ -21,7 +21,7 @@ _DUPLICATE_OWNERS: Final = (
 )
 
 
-def with_namespace(obj: ObjectT, namespace: str) -> ObjectT:
+def with_namespace[ObjectT: StoredObject](obj: ObjectT, namespace: str) -> ObjectT:
     """Returns ``obj`` with the request's namespace ("" for cluster-scoped kinds). Raises ApiError (400) on a
     mismatch.
     """
@@ -50,7 +50,9 @@ def is_valid_revision(version: str) -> bool:
     return version.isascii() and version.isdecimal() and len(version) <= 20 and 0 < int(version) < 2**64
 
 
-def without_duplicate_owners(obj: ObjectT, warnings: list[str], *, after_admission: bool) -> ObjectT:
+def without_duplicate_owners[ObjectT: StoredObject](
+    obj: ObjectT, warnings: list[str], *, after_admission: bool
+) -> ObjectT:
     """Returns ``obj`` without duplicate owner references, adding a warning if there were any."""
     owners: tuple[OwnerReference, ...] = obj.metadata.owner_references
     if len(owners) < 2 or len(distinct := dict.fromkeys(owners)) == len(owners):
@@ -68,7 +70,9 @@ def without_duplicate_owners(obj: ObjectT, warnings: list[str], *, after_admissi
     return replace_object(obj, metadata=replace(obj.metadata, owner_references=tuple(distinct)))
 
 
-def preserve_immutable_metadata(obj: ObjectT, before: ObjectMeta, namespace: str) -> ObjectT:
+def preserve_immutable_metadata[ObjectT: StoredObject](
+    obj: ObjectT, before: ObjectMeta, namespace: str
+) -> ObjectT:
     """Copies the fields that an update cannot change from ``before`` to ``obj``: the timestamps, the
     generation, and the UID if it is missing. Also sets the request's namespace. Raises ApiError (400).
     """
@@ -99,7 +103,7 @@ def preserve_immutable_metadata(obj: ObjectT, before: ObjectMeta, namespace: str
     return replace_object(obj, metadata=kept)
 
 
-def ignore_timestamp_only_changes(obj: ObjectT, old: ObjectT) -> ObjectT:
+def ignore_timestamp_only_changes[ObjectT: StoredObject](obj: ObjectT, old: ObjectT) -> ObjectT:
     """Restores the old managedFields if only their timestamps changed, so that the update becomes a no-op."""
     given, held = obj.metadata.managed_fields, old.metadata.managed_fields
     if given is held or len(given) != len(held) or not given:
@@ -114,7 +118,7 @@ def ignore_timestamp_only_changes(obj: ObjectT, old: ObjectT) -> ObjectT:
     return kept if same else obj
 
 
-def with_managed_fields(obj: ObjectT, entries: Entries) -> ObjectT:
+def with_managed_fields[ObjectT: StoredObject](obj: ObjectT, entries: Entries) -> ObjectT:
     if obj.metadata.managed_fields == entries:
         return obj
     return with_metadata(obj, "managed_fields", entries)

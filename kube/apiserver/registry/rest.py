@@ -29,11 +29,13 @@ from kube.apiserver.storage.interface import (
 )
 from kube.apiserver.storage.nil_lists import empty_lists_to_null
 
-HANDLER_METHOD_BY_VERB: Final = {
-    "update": "begin_update",
-    "patch": "begin_update",
-    "deletecollection": "delete_collection",
-}
+HANDLER_METHOD_BY_VERB: Final = frozendict(
+    {
+        "update": "begin_update",
+        "patch": "begin_update",
+        "deletecollection": "delete_collection",
+    }
+)
 """Maps verbs to handler method names where the two differ."""
 
 

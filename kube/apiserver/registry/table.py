@@ -6,7 +6,6 @@ gets the generic strategy, plus ``status`` and ``scale`` if it declares those su
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import cache
-from types import MappingProxyType
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -70,6 +69,7 @@ from kube.apiserver.registry.volumes import (
 from kube.apiserver.registry.workloads import DaemonSetStrategy, DeploymentStrategy
 from kube.apiserver.storage.interface import Storage
 from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
+lazy from kube.apiserver.registry.services.legacy_ip_allocator import LegacyIPAllocator
 
 Name = tuple[str, str]
 """A resource's (API group, plural name)."""
@@ -80,51 +80,57 @@ index.
 """
 
 
-STRATEGIES: Final[Mapping[Name, type[RegistryStrategy]]] = {
-    ("", "events"): traits.EventStrategy,
-    ("", "limitranges"): traits.LimitRangeStrategy,
-    ("", "namespaces"): NamespaceStrategy,
-    ("", "nodes"): NodeStrategy,
-    ("", "persistentvolumeclaims"): PersistentVolumeClaimStrategy,
-    ("", "persistentvolumes"): PersistentVolumeStrategy,
-    ("", "serviceaccounts"): traits.ServiceAccountStrategy,
-    ("apiextensions.k8s.io", "customresourcedefinitions"): CrdStrategy,
-    ("apiregistration.k8s.io", "apiservices"): APIServiceStrategy,
-    ("apps", "daemonsets"): DaemonSetStrategy,
-    ("apps", "deployments"): DeploymentStrategy,
-    ("autoscaling", "horizontalpodautoscalers"): traits.AutoscalerStrategy,
-    ("batch", "jobs"): JobStrategy,
-    ("certificates.k8s.io", "certificatesigningrequests"): CertificateStrategy,
-    ("discovery.k8s.io", "endpointslices"): traits.EndpointSliceStrategy,
-    ("networking.k8s.io", "ipaddresses"): traits.IPAddressStrategy,
-    ("networking.k8s.io", "servicecidrs"): traits.ServiceCIDRStrategy,
-    ("resource.k8s.io", "devicetaintrules"): DeviceTaintRuleStrategy,
-    ("resource.k8s.io", "resourceslices"): TaintedDevicesStrategy,
-    ("scheduling.k8s.io", "priorityclasses"): traits.PriorityClassStrategy,
-    ("storage.k8s.io", "csidrivers"): traits.CSIDriverStrategy,
-}
+STRATEGIES: Final[Mapping[Name, type[RegistryStrategy]]] = frozendict(
+    {
+        ("", "events"): traits.EventStrategy,
+        ("", "limitranges"): traits.LimitRangeStrategy,
+        ("", "namespaces"): NamespaceStrategy,
+        ("", "nodes"): NodeStrategy,
+        ("", "persistentvolumeclaims"): PersistentVolumeClaimStrategy,
+        ("", "persistentvolumes"): PersistentVolumeStrategy,
+        ("", "serviceaccounts"): traits.ServiceAccountStrategy,
+        ("apiextensions.k8s.io", "customresourcedefinitions"): CrdStrategy,
+        ("apiregistration.k8s.io", "apiservices"): APIServiceStrategy,
+        ("apps", "daemonsets"): DaemonSetStrategy,
+        ("apps", "deployments"): DeploymentStrategy,
+        ("autoscaling", "horizontalpodautoscalers"): traits.AutoscalerStrategy,
+        ("batch", "jobs"): JobStrategy,
+        ("certificates.k8s.io", "certificatesigningrequests"): CertificateStrategy,
+        ("discovery.k8s.io", "endpointslices"): traits.EndpointSliceStrategy,
+        ("networking.k8s.io", "ipaddresses"): traits.IPAddressStrategy,
+        ("networking.k8s.io", "servicecidrs"): traits.ServiceCIDRStrategy,
+        ("resource.k8s.io", "devicetaintrules"): DeviceTaintRuleStrategy,
+        ("resource.k8s.io", "resourceslices"): TaintedDevicesStrategy,
+        ("scheduling.k8s.io", "priorityclasses"): traits.PriorityClassStrategy,
+        ("storage.k8s.io", "csidrivers"): traits.CSIDriverStrategy,
+    }
+)
 """Maps resources to their special strategies. Strategies that need extra constructor arguments are built in
 ``install_all_resources`` instead.
 """
 
-SUBRESOURCE_STRATEGIES: Final[Mapping[tuple[str, str, str], type[StatusStrategy]]] = {
-    ("", "namespaces", "finalize"): NamespaceFinalizeStrategy,
-    ("", "nodes", "status"): NodeStatusStrategy,
-    ("", "persistentvolumes", "status"): VolumeStatusStrategy,
-    ("", "pods", "ephemeralcontainers"): EphemeralContainersStrategy,
-    ("", "pods", "resize"): ResizeStrategy,
-    ("", "pods", "status"): PodStatusStrategy,
-    ("certificates.k8s.io", "certificatesigningrequests", "approval"): CertificateApprovalStrategy,
-    ("certificates.k8s.io", "certificatesigningrequests", "status"): CertificateStatusStrategy,
-    ("resource.k8s.io", "resourceclaims", "status"): ResourceClaimStatusStrategy,
-}
+SUBRESOURCE_STRATEGIES: Final[Mapping[tuple[str, str, str], type[StatusStrategy]]] = frozendict(
+    {
+        ("", "namespaces", "finalize"): NamespaceFinalizeStrategy,
+        ("", "nodes", "status"): NodeStatusStrategy,
+        ("", "persistentvolumes", "status"): VolumeStatusStrategy,
+        ("", "pods", "ephemeralcontainers"): EphemeralContainersStrategy,
+        ("", "pods", "resize"): ResizeStrategy,
+        ("", "pods", "status"): PodStatusStrategy,
+        ("certificates.k8s.io", "certificatesigningrequests", "approval"): CertificateApprovalStrategy,
+        ("certificates.k8s.io", "certificatesigningrequests", "status"): CertificateStatusStrategy,
+        ("resource.k8s.io", "resourceclaims", "status"): ResourceClaimStatusStrategy,
+    }
+)
 """The strategies of subresources that update part of their parent object."""
 
 
-STORES: Final[Mapping[Name, type[RegistryStore]]] = {
-    ("", "namespaces"): TwoPhaseDeletionStore,
-    ("apiextensions.k8s.io", "customresourcedefinitions"): TwoPhaseDeletionStore,
-}
+STORES: Final[Mapping[Name, type[RegistryStore]]] = frozendict(
+    {
+        ("", "namespaces"): TwoPhaseDeletionStore,
+        ("apiextensions.k8s.io", "customresourcedefinitions"): TwoPhaseDeletionStore,
+    }
+)
 
 
 def _create_storage(resource: Resource, make_storage: MakeStorage) -> Storage:
@@ -200,7 +206,7 @@ def install_all_resources(
     guard: EscalationGuard | None = None,
     authorizer: Authorizer = ALLOW_ALL,
     controllers: Collection[str] | None = None,
-    components: Checks = MappingProxyType({}),
+    components: Checks = frozendict(),
     prepare_ips: Callable[[], Awaitable[None]] | None = None,
     service_range: str = DEFAULT_CIDR,
     tuning: Tuning = DEFAULT_TUNING,
@@ -265,8 +271,6 @@ def install_all_resources(
                 services = _create_storage(resource, make_storage)
                 ips = IPAllocator(service_range, addresses, cidrs.storage, prepare_ips)
                 if "MultiCIDRServiceAllocator" not in features:
-                    from kube.apiserver.registry.services.legacy_ip_allocator import LegacyIPAllocator  # noqa: PLC0415  # lazy import: the gate is rarely off
-
                     ips = LegacyIPAllocator(service_range, addresses, cidrs.storage, services)
                 ranges = ServiceIPAndPortRanges(service_range, *tuning.service_node_port_range)
                 allocator = ServiceAllocator(ranges, ips, services)

@@ -28,7 +28,7 @@ class ControllerDependency(Struct, frozen=True):
     def warning(self) -> str:
         return f"the controller {self.controller} is disabled: {self.consequence}"
 
-    def unless(self, is_attended: Callable[[], bool]) -> "ControllerDependency":
+    def unless(self, is_attended: Callable[[], bool]) -> ControllerDependency:
         return replace(self, concerns=lambda obj: self.concerns(obj) and not is_attended())
 
 
@@ -44,84 +44,86 @@ def _has_claim_templates(pod: Any) -> bool:
     return bool(claims) and any(each.resource_claim_template_name is not None for each in claims)
 
 
-REQUIRED_CONTROLLERS: Final[Mapping[tuple[str, str], tuple[ControllerDependency, ...]]] = {
-    ("", "endpoints"): (
-        ControllerDependency("endpointslicemirroring", "no EndpointSlice will show these endpoints"),
-    ),
-    ("", "namespaces"): (ControllerDependency("namespace", "the namespace can't be deleted"),),
-    ("", "persistentvolumeclaims"): (
-        ControllerDependency("persistentvolume-binder", "the PVC will stay Pending"),
-    ),
-    ("", "persistentvolumes"): (
-        ControllerDependency("persistentvolume-binder", "no PVC will be bound to the volume"),
-    ),
-    ("", "pods"): (
-        ControllerDependency("resourceclaim", "the pod will wait for its devices", _has_claim_templates),
-        ControllerDependency(
-            "ephemeral-volume", "the pod will wait for its ephemeral volumes", has_ephemeral_volume
+REQUIRED_CONTROLLERS: Final[Mapping[tuple[str, str], tuple[ControllerDependency, ...]]] = frozendict(
+    {
+        ("", "endpoints"): (
+            ControllerDependency("endpointslicemirroring", "no EndpointSlice will show these endpoints"),
         ),
-    ),
-    ("", "replicationcontrollers"): (
-        ControllerDependency("replicationcontroller", _NO_PODS_CREATED_MESSAGE),
-    ),
-    ("", "resourcequotas"): (ControllerDependency("resourcequota", "the quota will not be enforced"),),
-    ("", "secrets"): (
-        ControllerDependency(
-            "serviceaccount-token", "the secret will get no token", lambda secret: secret.type == TYPE
+        ("", "namespaces"): (ControllerDependency("namespace", "the namespace can't be deleted"),),
+        ("", "persistentvolumeclaims"): (
+            ControllerDependency("persistentvolume-binder", "the PVC will stay Pending"),
         ),
-    ),
-    ("", "services"): (
-        ControllerDependency("endpointslice", "the service will have no endpoints", _has_selector),
-        ControllerDependency("endpoint", "the service will have no Endpoints object", _has_selector),
-    ),
-    ("apps", "daemonsets"): (ControllerDependency("daemonset", _NO_PODS_CREATED_MESSAGE),),
-    ("apps", "deployments"): (
-        ControllerDependency("deployment", "no ReplicaSet will be created"),
-        ControllerDependency("replicaset", _NO_PODS_CREATED_MESSAGE),
-    ),
-    ("apps", "replicasets"): (ControllerDependency("replicaset", _NO_PODS_CREATED_MESSAGE),),
-    ("apps", "statefulsets"): (ControllerDependency("statefulset", _NO_PODS_CREATED_MESSAGE),),
-    ("autoscaling", "horizontalpodautoscalers"): (
-        ControllerDependency("horizontalpodautoscaling", "nothing will be scaled"),
-    ),
-    ("batch", "cronjobs"): (
-        ControllerDependency("cronjob", "no jobs will be started"),
-        ControllerDependency("job", _NO_PODS_CREATED_MESSAGE),
-    ),
-    ("batch", "jobs"): (
-        ControllerDependency(
-            "job", _NO_PODS_CREATED_MESSAGE, lambda job: not get_external_controller_name(job)
+        ("", "persistentvolumes"): (
+            ControllerDependency("persistentvolume-binder", "no PVC will be bound to the volume"),
         ),
-        ControllerDependency(
-            "ttl-after-finished",
-            "spec.ttlSecondsAfterFinished will not delete the job",
-            lambda job: job.spec.ttl_seconds_after_finished is not None,
+        ("", "pods"): (
+            ControllerDependency("resourceclaim", "the pod will wait for its devices", _has_claim_templates),
+            ControllerDependency(
+                "ephemeral-volume", "the pod will wait for its ephemeral volumes", has_ephemeral_volume
+            ),
         ),
-    ),
-    ("certificates.k8s.io", "certificatesigningrequests"): (
-        ControllerDependency(
-            "csrsigning",
-            "the certificate will not be signed",
-            lambda request: request.spec.signer_name.startswith("kubernetes.io/"),
+        ("", "replicationcontrollers"): (
+            ControllerDependency("replicationcontroller", _NO_PODS_CREATED_MESSAGE),
         ),
-    ),
-    ("networking.k8s.io", "servicecidrs"): (
-        ControllerDependency(
-            "service-cidr", "the range can be deleted while Services still use its addresses"
+        ("", "resourcequotas"): (ControllerDependency("resourcequota", "the quota will not be enforced"),),
+        ("", "secrets"): (
+            ControllerDependency(
+                "serviceaccount-token", "the secret will get no token", lambda secret: secret.type == TYPE
+            ),
         ),
-    ),
-    ("policy", "poddisruptionbudgets"): (
-        ControllerDependency("disruption", "evictions of the pods will be rejected"),
-    ),
-    ("rbac.authorization.k8s.io", "clusterroles"): (
-        ControllerDependency(
-            "clusterrole-aggregation",
-            "the rules of other roles will not be added",
-            lambda role: role.aggregation_rule is not None,
+        ("", "services"): (
+            ControllerDependency("endpointslice", "the service will have no endpoints", _has_selector),
+            ControllerDependency("endpoint", "the service will have no Endpoints object", _has_selector),
         ),
-    ),
-    ("storagemigration.k8s.io", "storageversionmigrations"): (
-        ControllerDependency("svm", "nothing will be migrated"),
-    ),
-}
+        ("apps", "daemonsets"): (ControllerDependency("daemonset", _NO_PODS_CREATED_MESSAGE),),
+        ("apps", "deployments"): (
+            ControllerDependency("deployment", "no ReplicaSet will be created"),
+            ControllerDependency("replicaset", _NO_PODS_CREATED_MESSAGE),
+        ),
+        ("apps", "replicasets"): (ControllerDependency("replicaset", _NO_PODS_CREATED_MESSAGE),),
+        ("apps", "statefulsets"): (ControllerDependency("statefulset", _NO_PODS_CREATED_MESSAGE),),
+        ("autoscaling", "horizontalpodautoscalers"): (
+            ControllerDependency("horizontalpodautoscaling", "nothing will be scaled"),
+        ),
+        ("batch", "cronjobs"): (
+            ControllerDependency("cronjob", "no jobs will be started"),
+            ControllerDependency("job", _NO_PODS_CREATED_MESSAGE),
+        ),
+        ("batch", "jobs"): (
+            ControllerDependency(
+                "job", _NO_PODS_CREATED_MESSAGE, lambda job: not get_external_controller_name(job)
+            ),
+            ControllerDependency(
+                "ttl-after-finished",
+                "spec.ttlSecondsAfterFinished will not delete the job",
+                lambda job: job.spec.ttl_seconds_after_finished is not None,
+            ),
+        ),
+        ("certificates.k8s.io", "certificatesigningrequests"): (
+            ControllerDependency(
+                "csrsigning",
+                "the certificate will not be signed",
+                lambda request: request.spec.signer_name.startswith("kubernetes.io/"),
+            ),
+        ),
+        ("networking.k8s.io", "servicecidrs"): (
+            ControllerDependency(
+                "service-cidr", "the range can be deleted while Services still use its addresses"
+            ),
+        ),
+        ("policy", "poddisruptionbudgets"): (
+            ControllerDependency("disruption", "evictions of the pods will be rejected"),
+        ),
+        ("rbac.authorization.k8s.io", "clusterroles"): (
+            ControllerDependency(
+                "clusterrole-aggregation",
+                "the rules of other roles will not be added",
+                lambda role: role.aggregation_rule is not None,
+            ),
+        ),
+        ("storagemigration.k8s.io", "storageversionmigrations"): (
+            ControllerDependency("svm", "nothing will be migrated"),
+        ),
+    }
+)
 """Maps each (group, resource) to the controllers that its objects need."""

@@ -34,7 +34,7 @@ class WatchCacheStatsProvider(Protocol):
 
 
 _LABELS: Final = ("group", "resource")
-_PER_RESOURCE_METRICS: Final[Mapping[str, tuple[str, str, Callable[[WatchCacheStats], float]]]] = {
+_PER_RESOURCE_METRICS: Final[Mapping[str, tuple[str, str, Callable[[WatchCacheStats], float]]]] = frozendict({
     "apiserver_cache_list_returned_objects_total": (
         "counter", "Objects in lists from the cache.", lambda counts: counts.returned
     ),
@@ -69,11 +69,13 @@ _PER_RESOURCE_METRICS: Final[Mapping[str, tuple[str, str, Callable[[WatchCacheSt
         "gauge", "The version that a watch cache has reached.", lambda counts: counts.revision
     ),
     "watch_cache_capacity": ("gauge", "Maximum number of events in a watch cache's history.", lambda _: MAX_HISTORY),
-}  # fmt: skip
-_PER_INDEX_METRICS: Final = {
-    "apiserver_cache_list_total": ("Lists from the cache.", 0),
-    "apiserver_cache_list_fetched_objects_total": ("Objects that the cache examined for lists.", 1),
-}
+})  # fmt: skip
+_PER_INDEX_METRICS: Final = frozendict(
+    {
+        "apiserver_cache_list_total": ("Lists from the cache.", 0),
+        "apiserver_cache_list_fetched_objects_total": ("Objects that the cache examined for lists.", 1),
+    }
+)
 
 
 def add_cache_metrics(metrics: Metrics, caches: Mapping[tuple[str, str], WatchCacheStatsProvider]) -> None:

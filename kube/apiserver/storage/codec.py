@@ -14,6 +14,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.serializer import DecodeError, encode, encode_into
 from kube.apiserver.storage.nil_lists import empty_lists_to_null, nulls_to_zero_values
 from kube.base.cache import memoize_recent_calls
+lazy from kube.apiserver.storage.upstream_values import kube_apiserver_value_to_json
 
 MAX_REUSED_BUFFER_BYTES: Final = 64 * 1024
 """The encode buffer is not reused after it has held an object larger than this many bytes."""
@@ -68,8 +69,6 @@ class Codec:
         objects, is_own = self._objects, value[:3] != b"k8s"
         read = objects.decode(nulls_to_zero_values(objects.zero, value)) if is_own else None
         if read is None or objects.describe_type_mismatch(read):
-            from kube.apiserver.storage.upstream_values import kube_apiserver_value_to_json  # noqa: PLC0415  # lazy import: rarely needed
-
             read, is_own = objects.decode(kube_apiserver_value_to_json(value)), False
             if misfit := objects.describe_type_mismatch(read):
                 raise DecodeError(misfit)

@@ -3,8 +3,6 @@
 The behavior follows k8s.io/apiserver/pkg/server/options/encryptionconfig and pkg/apis/apiserver/validation.
 """
 
-from __future__ import annotations
-
 import binascii
 from base64 import b64decode
 from collections.abc import Iterator
@@ -21,7 +19,9 @@ from kube.base.extras import build_pip_install_command
 
 _VERSION: Final = "apiserver.config.k8s.io/v1"
 _KIND: Final = "EncryptionConfiguration"
-_KEY_LENGTHS_BY_PROVIDER: Final = {"aescbc": (16, 24, 32), "aesgcm": (16, 24, 32), "secretbox": (32,)}
+_KEY_LENGTHS_BY_PROVIDER: Final = frozendict(
+    {"aescbc": (16, 24, 32), "aesgcm": (16, 24, 32), "secretbox": (32,)}
+)
 _PROVIDERS: Final = ("aesgcm", "aescbc", "secretbox", "identity", "kms")
 _RESOURCES_WITHOUT_REST_API: Final = ("apiserveripinfo", "serviceipallocations", "servicenodeportallocations")
 

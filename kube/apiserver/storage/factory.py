@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import Resource
@@ -17,9 +17,7 @@ from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.metrics import Metrics
 from kube.store.kv import Store
-
-if TYPE_CHECKING:
-    from kube.apiserver.storage.encryption import EncryptionTransformer
+lazy from kube.apiserver.storage.encryption import EncryptionTransformer
 
 BOOKMARK_SECONDS: Final = 60.0
 """The interval between watch bookmarks (upstream's defaultBookmarkFrequency)."""
@@ -38,7 +36,7 @@ class StorageFactory:
         clock: Clock,
         *,
         max_events: int = MAX_OBJECTS_WITH_TTL,
-        encryption: "Callable[[str, str], EncryptionTransformer] | None" = None,
+        encryption: Callable[[str, str], EncryptionTransformer] | None = None,
         metrics: Metrics | None = None,
         features: EnabledFeatureGates = LATEST,
     ) -> None:

@@ -7,7 +7,7 @@ share.
 
 import re
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
-from typing import Any, Final, Literal, Protocol, Self, TypeVar
+from typing import Any, Final, Literal, Protocol, Self
 
 import msgspec
 from msgspec.structs import force_setattr
@@ -22,8 +22,6 @@ from kube.apiserver.storage.nil_lists import empty_lists_to_null
 from kube.base.cause import Cause
 from kube.client.interface import WatchFlow, WatchHandle
 from kube.store.kv import KeyValue
-
-T = TypeVar("T")
 
 EventKind = Literal["ADDED", "MODIFIED", "DELETED", "BOOKMARK"]
 
@@ -48,7 +46,7 @@ class PerInstanceMemoCache(msgspec.Struct, eq=False, kw_only=True):
 
     _views: dict[Hashable, Any] | None = None
 
-    def get_or_compute(self, key: Hashable, make: Callable[[Self], T]) -> T:
+    def get_or_compute[T](self, key: Hashable, make: Callable[[Self], T]) -> T:
         """Returns ``make(self)``, cached under ``key``. A key identifies one derived form, such as an API
         version or encoding.
         """

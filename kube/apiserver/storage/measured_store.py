@@ -3,7 +3,7 @@ reported to backpressure.
 """
 
 from collections.abc import Awaitable, Callable
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from kube.base.clock import Clock, get_time_function_for_metrics
 from kube.base.concurrency.backpressure import PendingWrites
@@ -16,8 +16,6 @@ _BUCKETS: Final = (
 )  # fmt: skip
 _LABELS: Final = ("operation", "group", "resource")
 GROWTH_SIGNAL_BYTES: Final = 32 << 20
-
-T = TypeVar("T")
 
 
 class StoreMetrics:
@@ -101,7 +99,7 @@ class _MeasuredStore:
         request = self._store.optimistic_delete(key, mod_revision)
         return self._time_request("delete", self._pending.track(request, 0))
 
-    async def _time_request(self, operation: str, request: Awaitable[T]) -> T:
+    async def _time_request[T](self, operation: str, request: Awaitable[T]) -> T:
         began = self._stopwatch()
         try:
             return await request

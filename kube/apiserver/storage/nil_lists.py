@@ -76,15 +76,22 @@ class _JsonFieldValueReplacer:
         return Raw(msgspec.json.encode(members | {name: self._replace_at_path(members[name], rest)}))
 
 
-_REPLACERS_ON_WRITE: Final = {
-    kind: [_JsonFieldValueReplacer(path, "[]", "null") for path in paths]
-    for kind, paths in _NULLABLE_LIST_PATHS.items()
-}
-_REPLACERS_ON_READ: Final = {
-    kind: [_JsonFieldValueReplacer(path, "null", "[]") for path in _NULLABLE_LIST_PATHS.get(kind, ())]
-    + [_JsonFieldValueReplacer(path, "null", f'"{ZERO_TIME}"') for path in _NULLABLE_TIME_PATHS.get(kind, ())]
-    for kind in (*_NULLABLE_LIST_PATHS, *_NULLABLE_TIME_PATHS)
-}
+_REPLACERS_ON_WRITE: Final = frozendict(
+    {
+        kind: [_JsonFieldValueReplacer(path, "[]", "null") for path in paths]
+        for kind, paths in _NULLABLE_LIST_PATHS.items()
+    }
+)
+_REPLACERS_ON_READ: Final = frozendict(
+    {
+        kind: [_JsonFieldValueReplacer(path, "null", "[]") for path in _NULLABLE_LIST_PATHS.get(kind, ())]
+        + [
+            _JsonFieldValueReplacer(path, "null", f'"{ZERO_TIME}"')
+            for path in _NULLABLE_TIME_PATHS.get(kind, ())
+        ]
+        for kind in (*_NULLABLE_LIST_PATHS, *_NULLABLE_TIME_PATHS)
+    }
+)
 
 
 def empty_lists_to_null(obj: Any, data: bytes) -> bytes:

@@ -73,7 +73,7 @@ class StorageWatcher:
 
     def __init__(
         self,
-        watchers: "CacheWatcherRegistry",
+        watchers: CacheWatcherRegistry,
         sink: EventSink,
         place: Place,
         filter_: Filter | None,

@@ -5,7 +5,7 @@ from contextlib import ExitStack
 from functools import partial
 from itertools import count
 from math import inf
-from typing import Any, Protocol, Self, TypeVar, Unpack, cast
+from typing import Any, Protocol, Self, Unpack, cast
 
 import msgspec
 
@@ -19,8 +19,6 @@ from kube.base.clock import Clock, get_timer_scheduler
 from kube.base.durations import Span, parse_positive_duration, to_whole_seconds
 from kube.base.running_test import FAULT_LISTENERS
 from kube.client.interface import WatchSink
-
-T = TypeVar("T")
 
 
 class Rule:
@@ -271,7 +269,7 @@ class Faults:
         if not self._rules:
             self._interceptor.faults = None
 
-    async def disturb(
+    async def disturb[T](
         self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: InterceptedWatch | None
     ) -> T:
         """Sends a request, injecting the faults of the matching rules in order. Delays add up. Rules after

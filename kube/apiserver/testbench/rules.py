@@ -20,7 +20,7 @@ from kube.client.kinds import resolve_resource
 WATCH_ACTIONS: Final = ("delay-watches", "break-watches", "expire-watches")
 ACTIONS: Final = ("fail", "delay", "drop", "lose-answer", *WATCH_ACTIONS)
 _VERBS: Final = ("get", "list", "watch", *WRITES, "write")
-_VERB_ALIASES: Final = {"put": "update", "replace": "update", "post": "create", "apply": "patch"}
+_VERB_ALIASES: Final = frozendict({"put": "update", "replace": "update", "post": "create", "apply": "patch"})
 """Maps HTTP and kubectl terms to Kubernetes verbs, for "did you mean" hints."""
 _REJECTION_MESSAGE: Final = "a test bench rule rejected the request"
 

@@ -8,10 +8,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from urllib.parse import urljoin, urlsplit
 
 from msgspec.structs import replace
+lazy import aiohttp
 
 from kube.apimachinery.netip import join_host_port
 from kube.apiserver.webhook.addresses import is_ip_address
@@ -35,18 +36,14 @@ from kube.base.metrics import Metrics
 from kube.base.streams import open_connection
 from kube.base.unpatched import asyncio
 from kube.client.http.metrics import RestMetrics
-
-if TYPE_CHECKING:
-    import aiohttp
-
-    from kube.apiserver.webhook.transport import WebhookTransport
+lazy from kube.apiserver.webhook.transport import WebhookTransport
 
 _MAX_PORT: Final = 65535
 MAX_RESPONSE_BYTES: Final = 1024 * 1024
 """The maximum size of a response. It is large enough for an admission review, a user with thousands of
 groups, or a discovery document.
 """
-_REDIRECT_KEEPS_METHOD: Final = {301: False, 302: False, 303: False, 307: True, 308: True}
+_REDIRECT_KEEPS_METHOD: Final = frozendict({301: False, 302: False, 303: False, 307: True, 308: True})
 """Maps each redirect status to whether it preserves the method and body."""
 _MAX_REDIRECTS: Final = 10
 OVERDUE_SECONDS: Final = 0.5
@@ -136,7 +133,7 @@ class WebhookClient:
 
     async def open(
         self, target: Target, method: str, *, path: str = "", headers: Headers = (), body: bytes = b""
-    ) -> "aiohttp.ClientResponse":
+    ) -> aiohttp.ClientResponse:
         """Returns a streaming response with no time or size limit. The caller must close it.
 
         Raises OutgoingRequestError if the request fails.
@@ -175,7 +172,7 @@ class WebhookClient:
 
     async def _send_with_redirects(
         self, target: Target, method: str, path: str, headers: Headers, body: bytes
-    ) -> "aiohttp.ClientResponse":
+    ) -> aiohttp.ClientResponse:
         """Sends a request and follows redirects as Go's client does. Redirects from an untrusted target
         (``is_guarded``) are not followed.
         """
@@ -192,7 +189,7 @@ class WebhookClient:
 
     async def _send(
         self, target: Target, method: str, path: str, headers: Headers, body: bytes
-    ) -> "aiohttp.ClientResponse":
+    ) -> aiohttp.ClientResponse:
         """Sends one request without following redirects. Raises TimeoutError or one of ``transport.FAILURES``."""
         url, host, name = await self._resolve_target(target)
         trust = target.trust

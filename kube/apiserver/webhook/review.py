@@ -5,7 +5,7 @@ The behavior follows k8s.io/apiserver/pkg/util/webhook and the pages "Webhook To
 """
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 from msgspec import Struct
@@ -15,9 +15,7 @@ from kube.apiserver.webhook.target import Target
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
 from kube.base.settings import check_fields, warn_about_field
-
-if TYPE_CHECKING:
-    from kube.apiserver.webhook.client import WebhookClient
+lazy from kube.apiserver.webhook.client import WebhookClient
 
 VERSIONS: Final = ("v1", "v1beta1")
 """The API versions in which reviews can be sent to webhooks, in order of preference."""
@@ -60,7 +58,7 @@ class ReviewWebhookClient:
         webhook: ReviewWebhook,
         group: str,
         kind: str,
-        client: Callable[[], "WebhookClient"],
+        client: Callable[[], WebhookClient],
         clock: Clock,
     ) -> None:
         self._target = webhook.target

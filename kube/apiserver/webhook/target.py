@@ -2,16 +2,14 @@
 
 import posixpath
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from urllib.parse import quote, unquote_to_bytes, urlsplit
 
 from msgspec import Struct
 
 from kube.apiserver.webhook.tls import TlsConfig
-
-if TYPE_CHECKING:
-    from kube.api.types.admissionregistration_v1 import WebhookClientConfig
-    from kube.api.types.apiextensions_v1 import WebhookClientConfig as ConversionConfig
+lazy from kube.api.types.admissionregistration_v1 import WebhookClientConfig
+lazy from kube.api.types.apiextensions_v1 import WebhookClientConfig as ConversionConfig
 
 HTTPS_PORT: Final = 443
 
@@ -74,7 +72,7 @@ def filter_forwarded_headers(headers: Headers) -> list[tuple[str, str]]:
     return [(name, value) for name, value in headers if name.lower() not in _UNFORWARDED_HEADERS]
 
 
-def target_from_config(config: "WebhookClientConfig | ConversionConfig") -> Target:
+def target_from_config(config: WebhookClientConfig | ConversionConfig) -> Target:
     trust = TlsConfig(ca=config.ca_bundle)
     if config.service is None:
         return Target(url=normalize_url(config.url or ""), trust=trust)

@@ -6,7 +6,7 @@ Each actor system has its own throttles, so a cluster is not held back by anothe
 import math
 from collections.abc import Awaitable, Hashable, Iterable
 from contextvars import ContextVar
-from typing import Final, Literal, TypeVar, cast
+from typing import Final, Literal, cast
 from weakref import WeakValueDictionary
 
 from kube.base.concurrency.checkpoints import (
@@ -18,8 +18,6 @@ from kube.base.concurrency.checkpoints import (
     WriteCounter,
     get_checkpoint_scheduler,
 )
-
-T = TypeVar("T")
 
 Stage = Literal["apiServer", "store", "watches", "scheduler", "controllers", "kubelets", "events"]
 """The part of a cluster in which a backlog is."""
@@ -148,7 +146,7 @@ class PendingWrites:
         self._bytes = 0
         self._is_backlogged = False
 
-    async def track(self, write: Awaitable[T], size: int) -> T:
+    async def track[T](self, write: Awaitable[T], size: int) -> T:
         backpressure = BACKPRESSURE.get()
         if backpressure is None:
             return await write

@@ -47,11 +47,13 @@ PAUSE_ROUND_TRIPS: Final = 4
 _STORE_POLL_SECONDS: Final = 0.001
 STUCK_AFTER_PAUSES: Final = 8
 """A backlog that makes no progress during so many pauses is stuck, and throttles nothing."""
-_LONGER_SLICES: Final[Mapping[Queue, int]] = {
-    "events": 3 * SLICE,
-    "writes": 3 * SLICE,
-    "informers": 3 * SLICE,
-}
+_LONGER_SLICES: Final[Mapping[Queue, int]] = frozendict(
+    {
+        "events": 3 * SLICE,
+        "writes": 3 * SLICE,
+        "informers": 3 * SLICE,
+    }
+)
 """Writing the Events of a pod takes longer than starting it. The writes of one slice share a commit and a
 watch batch, so a shorter slice would make each write more expensive. Informers must keep up with them.
 """

@@ -5,14 +5,12 @@ This is the asynchronous half of the boundary in ``kube.base.callbacks``.
 
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from kube.base.callbacks import to_exception
 from kube.base.concurrency.tasks import TaskOwner, loop_lag_tolerant_timeout, wait_for_task
 from kube.base.logging import USER, get_logger
 from kube.base.unpatched import asyncio
-
-T = TypeVar("T")
 
 STOP_SECONDS: Final = 2.0
 """How long the host's code may take to clean up after it was cancelled."""
@@ -87,7 +85,7 @@ class HostTaskOwner(TaskOwner):
 
     __slots__ = ()
 
-    def start(self, coro: Coroutine[Any, Any, T], *, name: str) -> asyncio.Task[T]:
+    def start[T](self, coro: Coroutine[Any, Any, T], *, name: str) -> asyncio.Task[T]:
         if self.closed or not asyncio.iscoroutine(coro):
             return super().start(coro, name=name)  # raises the error
         task = super().start(call_async_host_function(lambda: coro), name=name)

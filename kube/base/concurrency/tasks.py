@@ -2,12 +2,10 @@
 
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 from kube.base.logging import USER, get_logger
 from kube.base.unpatched import asyncio
-
-T = TypeVar("T")
 
 ErrorHandler = Callable[["asyncio.Task[Any]", BaseException], None]
 
@@ -39,7 +37,7 @@ class TaskOwner:
             self._loop = asyncio.get_running_loop()
         return self._loop
 
-    def start(self, coro: Coroutine[Any, Any, T], *, name: str) -> asyncio.Task[T]:
+    def start[T](self, coro: Coroutine[Any, Any, T], *, name: str) -> asyncio.Task[T]:
         """Runs `coro` as a task named `OWNER/name`, starting in the next loop iteration.
 
         The task never starts eagerly, even with an eager task factory, because the caller may be in the
@@ -128,7 +126,7 @@ async def wait_despite_cancellation[T](
     raise cancellation
 
 
-async def wait_for_task(task: "asyncio.Future[Any]", seconds: float | None = None) -> bool:
+async def wait_for_task(task: asyncio.Future[Any], seconds: float | None = None) -> bool:
     """Waits for a task to finish, for at most ``seconds``. Returns whether it finished.
 
     Cancelling the wait does not cancel the task, and the task's exception is not raised here.

@@ -21,7 +21,7 @@ class Timer:
 
     __slots__ = ("_timers", "call", "deadline")
 
-    def __init__(self, timers: "TimerScheduler", deadline: float, call: Callable[[], object]) -> None:
+    def __init__(self, timers: TimerScheduler, deadline: float, call: Callable[[], object]) -> None:
         self._timers = timers
         self.deadline = deadline
         self.call: Callable[[], object] | None = call

@@ -8,18 +8,17 @@ from base64 import b64encode
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 from urllib.parse import unquote, urlsplit
 from weakref import WeakSet
 
 import aiohttp
 from yarl import URL
+lazy import aiohttp_socks as socks
 
 from kube.base.outgoing.errors import format_connection_error
 from kube.base.process.forks import close_in_forks
 from kube.base.unpatched import asyncio
-
-T = TypeVar("T")
 
 FAILURES: Final = (aiohttp.ClientError, OSError)
 """The exceptions raised by a request that gets no complete response. TimeoutError is a subclass of OSError."""
@@ -159,7 +158,7 @@ class ConnectionPool:
             for _ in range(2):  # one iteration aborts a released connection, and the next closes its socket
                 await asyncio.sleep(0)
 
-    async def _translate_errors(self, request: Awaitable[T]) -> T:
+    async def _translate_errors[T](self, request: Awaitable[T]) -> T:
         try:
             return await request
         except _WriteFailedError as failed:
@@ -197,8 +196,6 @@ class ConnectionPool:
         return self._sessions[key]
 
     def _create_socks_connector(self, socks_proxy: str) -> aiohttp.TCPConnector:
-        import aiohttp_socks as socks  # noqa: PLC0415  # lazy import: rarely needed
-
         self._socks_errors = socks.ProxyError, socks.ProxyConnectionError, socks.ProxyTimeoutError
         parts = urlsplit(socks_proxy)
         cls = type("SocksConnector", (_CheckingConnector, socks.ProxyConnector), {})

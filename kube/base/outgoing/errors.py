@@ -4,15 +4,17 @@ import socket
 import ssl
 from typing import Final
 
-_CERTIFICATE_ERRORS: Final = {
-    2: "certificate signed by unknown authority",
-    9: "certificate has expired or is not yet valid",
-    10: "certificate has expired or is not yet valid",
-    18: "certificate signed by unknown authority",
-    19: "certificate signed by unknown authority",
-    20: "certificate signed by unknown authority",
-    21: "certificate signed by unknown authority",
-}
+_CERTIFICATE_ERRORS: Final = frozendict(
+    {
+        2: "certificate signed by unknown authority",
+        9: "certificate has expired or is not yet valid",
+        10: "certificate has expired or is not yet valid",
+        18: "certificate signed by unknown authority",
+        19: "certificate signed by unknown authority",
+        20: "certificate signed by unknown authority",
+        21: "certificate signed by unknown authority",
+    }
+)
 """Maps OpenSSL's verification error codes (X509_V_ERR_*) to Go's messages."""
 
 

@@ -11,7 +11,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 SCHEMES: Final = ("http", "https", "socks5", "socks5h")
-_PORTS: Final = {"http": 80, "https": 443}
+_PORTS: Final = frozendict({"http": 80, "https": 443})
 
 
 class ProxyError(ValueError):

@@ -10,11 +10,8 @@ import sys
 import traceback
 import weakref
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final, NoReturn
-
-if TYPE_CHECKING:
-    import asyncio
-
+from typing import Any, Final, NoReturn
+lazy import asyncio
 
 _DESCRIPTORS: Final[dict[int, tuple[int, int, weakref.ref[Any] | None]]] = {}
 """The device and inode of each descriptor, which show whether its number has been reused since."""
@@ -41,7 +38,7 @@ def close_descriptor(descriptor: int) -> None:
     os.close(descriptor)
 
 
-def close_listeners_in_forks(server: "asyncio.Server") -> None:
+def close_listeners_in_forks(server: asyncio.Server) -> None:
     for listener in server.sockets:
         close_in_forks(listener)
 

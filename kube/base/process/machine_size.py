@@ -7,6 +7,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+lazy import psutil
+
 _CGROUPS: Final = Path("/sys/fs/cgroup")
 _MEMBERSHIP: Final = Path("/proc/self/cgroup")
 
@@ -14,8 +16,6 @@ _MEMBERSHIP: Final = Path("/proc/self/cgroup")
 def get_machine_memory() -> int:
     """Returns bytes."""
     if sys.platform == "win32":
-        import psutil  # noqa: PLC0415  # lazy import: it would slow down startup
-
         limits = [psutil.virtual_memory().total]
     else:
         limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]

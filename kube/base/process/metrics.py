@@ -4,40 +4,40 @@ import platform
 import sys
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy import psutil
 
 from kube.base.metrics import Metrics, Reading
-from kube.base.on_demand import LazyModule
 from kube.base.process.descriptors import get_open_file_limit
 from kube.base.process.usage import read_resident_bytes
 from kube.base.version import KUBERNETES_GIT_VERSION, KUBERNETES_MAJOR, KUBERNETES_MINOR, get_go_architecture
 
-if TYPE_CHECKING:
-    import psutil
-else:
-    psutil = LazyModule("psutil")
-
-BUILD_INFO: Final = {
-    "major": KUBERNETES_MAJOR,
-    "minor": KUBERNETES_MINOR,
-    "git_version": KUBERNETES_GIT_VERSION,
-    "git_commit": "",
-    "git_tree_state": "clean",
-    "build_date": "1970-01-01T00:00:00Z",
-    "go_version": f"python{platform.python_version()}",
-    "compiler": platform.python_implementation().lower(),
-    "platform": f"{platform.system().lower()}/{get_go_architecture()}",
-}
+BUILD_INFO: Final = frozendict(
+    {
+        "major": KUBERNETES_MAJOR,
+        "minor": KUBERNETES_MINOR,
+        "git_version": KUBERNETES_GIT_VERSION,
+        "git_commit": "",
+        "git_tree_state": "clean",
+        "build_date": "1970-01-01T00:00:00Z",
+        "go_version": f"python{platform.python_version()}",
+        "compiler": platform.python_implementation().lower(),
+        "platform": f"{platform.system().lower()}/{get_go_architecture()}",
+    }
+)
 """The values that ``/version`` reports, keyed by metric label."""
 
-_HELP_BY_METRIC: Final = {
-    "process_cpu_seconds_total": "Seconds of processor time.",
-    "process_resident_memory_bytes": "Resident memory.",
-    "process_virtual_memory_bytes": "Virtual memory.",
-    "process_start_time_seconds": "When the process started, in Unix time.",
-    "process_open_fds": "Open files.",
-    "process_max_fds": "Maximum number of open files.",
-}
+_HELP_BY_METRIC: Final = frozendict(
+    {
+        "process_cpu_seconds_total": "Seconds of processor time.",
+        "process_resident_memory_bytes": "Resident memory.",
+        "process_virtual_memory_bytes": "Virtual memory.",
+        "process_start_time_seconds": "When the process started, in Unix time.",
+        "process_open_fds": "Open files.",
+        "process_max_fds": "Maximum number of open files.",
+    }
+)
 
 
 def add_build_info(metrics: Metrics) -> None:

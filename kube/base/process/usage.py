@@ -6,11 +6,11 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+lazy import psutil
+
 
 def read_cpu_seconds(pid: int, *, with_children: bool = False) -> float:
     """``with_children`` adds those that the process has waited for. Returns 0 for a process that is gone."""
-    import psutil  # noqa: PLC0415  # lazy import: it would slow down startup
-
     with suppress(psutil.Error, OSError):
         times = psutil.Process(pid).cpu_times()
         own = read_cpu_clock(pid) if sys.platform == "linux" else times.user + times.system
@@ -25,8 +25,6 @@ def read_cpu_clock(pid: int) -> float:
 
 def read_resident_bytes(pid: int | None = None) -> int:
     """Returns 0 for a process that is gone. The default is this one."""
-    import psutil  # noqa: PLC0415  # lazy import: it would slow down startup
-
     with suppress(psutil.Error):
         return int(psutil.Process(pid).memory_info().rss)
     return 0

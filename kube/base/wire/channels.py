@@ -7,8 +7,9 @@ WebSocket protocols, in which each message starts with a channel number.
 from base64 import b64decode, b64encode
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from types import MappingProxyType
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
+
+lazy from aiohttp import web
 
 from kube.base.streams import write_and_drain
 from kube.base.unpatched import asyncio
@@ -22,9 +23,6 @@ from kube.base.wire.spdy import (
     StreamAccepted,
     StreamOpened,
 )
-
-if TYPE_CHECKING:
-    from aiohttp import web
 
 MAX_UNREAD_BYTES: Final = 64 * 1024
 """The maximum number of unread bytes per channel. Above it, reading from the connection pauses."""
@@ -41,7 +39,7 @@ Send = Callable[[bytes, bool], Awaitable[None]]
 class Channel:
     """One multiplexed byte stream. ``headers`` are the SPDY headers that it was opened with, in lower case."""
 
-    def __init__(self, number: int, send: Send, headers: Mapping[str, str] = MappingProxyType({})) -> None:
+    def __init__(self, number: int, send: Send, headers: Mapping[str, str] = frozendict()) -> None:
         self.number = number
         self.headers = headers
         self._send = send
@@ -237,7 +235,7 @@ class WebSocketChannels:
     Kubernetes' channel subprotocols.
     """
 
-    def __init__(self, socket: "web.WebSocketResponse", protocol: str, numbers: Iterable[int]) -> None:
+    def __init__(self, socket: web.WebSocketResponse, protocol: str, numbers: Iterable[int]) -> None:
         self._socket = socket
         self._is_binary = not protocol.startswith(("base64.", "v4.base64."))
         self._has_close = protocol.startswith("v5.")

@@ -11,7 +11,7 @@ from typing import Final
 VARINT: Final = 0
 FIXED64: Final = 1
 BYTES: Final = 2
-FIXED_WIRE_TYPE_SIZES: Final = {1: 8, 5: 4}
+FIXED_WIRE_TYPE_SIZES: Final = frozendict({1: 8, 5: 4})
 """Maps each fixed-size wire type to its size in bytes."""
 _UINT64_MASK: Final = 2**64 - 1
 _MAX_VARINT_BYTES: Final = 10

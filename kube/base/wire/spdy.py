@@ -8,7 +8,6 @@ in Kubernetes, there is no per-stream flow control, only that of TCP.
 import zlib
 from collections.abc import Iterator, Mapping
 from enum import IntEnum
-from types import MappingProxyType
 from typing import Final, NamedTuple
 
 MAX_CONTROL_FRAME_BYTES: Final = 64 * 1024
@@ -241,7 +240,7 @@ class SpdyFrameWriter:
             _ControlFrameType.SYN_STREAM, stream.to_bytes(4, "big") + bytes(6) + self._encode_headers(headers)
         )
 
-    def syn_reply_frame(self, stream: int, headers: Mapping[str, str] = MappingProxyType({})) -> bytes:
+    def syn_reply_frame(self, stream: int, headers: Mapping[str, str] = frozendict()) -> bytes:
         return _encode_control_frame(
             _ControlFrameType.SYN_REPLY, stream.to_bytes(4, "big") + self._encode_headers(headers)
         )

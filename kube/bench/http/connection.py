@@ -48,10 +48,10 @@ class ApiEndpoint:
     tls: ssl.SSLContext | None
     headers: tuple[tuple[str, str], ...] = ()
     server_name: str = ""
-    reload: "Callable[[], ApiEndpoint] | None" = None
+    reload: Callable[[], ApiEndpoint] | None = None
     """Fetches the credentials again."""
     renewals: int = 0
-    _idle: "list[LoadConnection] | None" = field(default=None, init=False)
+    _idle: list[LoadConnection] | None = field(default=None, init=False)
 
     @contextmanager
     def keep_alive(self) -> Iterator[None]:
@@ -108,7 +108,7 @@ class ApiEndpoint:
         content = b"".join(connection.body)
         return json.loads(content) if content.startswith(b"{") else content
 
-    def _exchange(self, method: str, path: str, body: Any) -> "LoadConnection":
+    def _exchange(self, method: str, path: str, body: Any) -> LoadConnection:
         connection = self._idle.pop() if self._idle else LoadConnection(self)
         with ExitStack() as cleanup:
             cleanup.callback(connection.close)

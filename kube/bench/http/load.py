@@ -140,7 +140,7 @@ class Caller:
     """
 
     def __init__(
-        self, generator: Generator, endpoint: ApiEndpoint, on_answer: Callable[["Caller"], None]
+        self, generator: Generator, endpoint: ApiEndpoint, on_answer: Callable[[Caller], None]
     ) -> None:
         self.connection = LoadConnection(endpoint)
         self.since = 0.0

@@ -126,7 +126,7 @@ class TimedCall:
 
     request: bytes
     due: float
-    latencies: "array[float]"
+    latencies: array[float]
     on_response: Callable[[bytes, float], None] | None = None
     allowed: tuple[int, ...] = ()
     """The unsuccessful statuses that are no error."""

@@ -18,7 +18,7 @@ class Harm:
     text: str
     harmless_values: tuple[str, ...] = ()
 
-    def unless(self, values: str) -> "Harm":
+    def unless(self, values: str) -> Harm:
         return Harm(self.effect, self.text, tuple(values.split()))
 
 
@@ -121,59 +121,68 @@ ADMISSION_KINDS: Final = tuple(
 )
 CONFINED_KINDS: Final = (*ADMISSION_KINDS, "ClusterRole")
 """These are harmless only after ``confine``."""
-KINDS: Final[Mapping[str, Rule]] = {
-    **dict.fromkeys(CONFINED_KINDS),
-    **_each("Namespace ServiceAccount Role Lease Event PodTemplate CustomResourceDefinition RuntimeClass"),
-    **_each("HorizontalPodAutoscaler PodDisruptionBudget NetworkPolicy VolumeAttributesClass"),
-    **_each("LimitRange ResourceQuota RoleBinding Endpoints EndpointSlice ControllerRevision", NEIGHBORS),
-    **_each("Deployment ReplicaSet ReplicationController StatefulSet DaemonSet Job", _WORKLOAD),
-    **_each(
-        "ConfigMap Secret",
-        _all_but(
-            metadata=_all_but(
-                annotations=_each(
-                    "replicator.* reflector.* kubed.*", Harm("cluster", "has it copied to other namespaces")
-                )
-                | {"*": None}
-            )
+KINDS: Final[Mapping[str, Rule]] = frozendict(
+    {
+        **dict.fromkeys(CONFINED_KINDS),
+        **_each(
+            "Namespace ServiceAccount Role Lease Event PodTemplate CustomResourceDefinition RuntimeClass"
         ),
-    ),
-    "Pod": _POD,
-    "CronJob": _all_but(spec=_all_but(jobTemplate=_WORKLOAD)),
-    "Service": _all_but(metadata=_METADATA, spec=_SERVICE_SPEC),
-    "PersistentVolumeClaim": _PVC,
-    "ResourceClaim": _DEVICE_CLAIM,
-    "ResourceClaimTemplate": _all_but(spec=_DEVICE_CLAIM),
-    "IngressClass": _all_but(metadata=_METADATA),
-    "StorageClass": _all_but(metadata=_METADATA, parameters=DISK),
-    "PriorityClass": _all_but(globalDefault=_DEFAULT),
-    "ClusterRoleBinding": Harm(
-        "permissions", "grants rights in all namespaces, so a copy can act on other people's objects"
-    ),
-    "APIService": Harm("cluster", "breaks discovery and the deletion of namespaces while its server is down"),
-    **_each("PersistentVolume VolumeAttachment CSIDriver CSINode", DISK),
-    **_each("Ingress IPAddress ServiceCIDR", _HOST_NAME),
-    **_each(
-        "Node CSIStorageCapacity DeviceClass DeviceTaintRule ResourceSlice",
-        Harm("scheduling", "changes where other people's pods can run"),
-    ),
-    **_each(
-        "CertificateSigningRequest PodCertificateRequest ClusterTrustBundle",
-        Harm("permissions", "creates credentials or trust that apply outside the run"),
-    ),
-    **_each(
-        "FlowSchema PriorityLevelConfiguration",
-        Harm("cluster", "changes how everyone's requests are throttled"),
-    ),
-    "StorageVersionMigration": Harm("cluster", "rewrites objects in all namespaces"),
-}
+        **_each("HorizontalPodAutoscaler PodDisruptionBudget NetworkPolicy VolumeAttributesClass"),
+        **_each("LimitRange ResourceQuota RoleBinding Endpoints EndpointSlice ControllerRevision", NEIGHBORS),
+        **_each("Deployment ReplicaSet ReplicationController StatefulSet DaemonSet Job", _WORKLOAD),
+        **_each(
+            "ConfigMap Secret",
+            _all_but(
+                metadata=_all_but(
+                    annotations=_each(
+                        "replicator.* reflector.* kubed.*",
+                        Harm("cluster", "has it copied to other namespaces"),
+                    )
+                    | {"*": None}
+                )
+            ),
+        ),
+        "Pod": _POD,
+        "CronJob": _all_but(spec=_all_but(jobTemplate=_WORKLOAD)),
+        "Service": _all_but(metadata=_METADATA, spec=_SERVICE_SPEC),
+        "PersistentVolumeClaim": _PVC,
+        "ResourceClaim": _DEVICE_CLAIM,
+        "ResourceClaimTemplate": _all_but(spec=_DEVICE_CLAIM),
+        "IngressClass": _all_but(metadata=_METADATA),
+        "StorageClass": _all_but(metadata=_METADATA, parameters=DISK),
+        "PriorityClass": _all_but(globalDefault=_DEFAULT),
+        "ClusterRoleBinding": Harm(
+            "permissions", "grants rights in all namespaces, so a copy can act on other people's objects"
+        ),
+        "APIService": Harm(
+            "cluster", "breaks discovery and the deletion of namespaces while its server is down"
+        ),
+        **_each("PersistentVolume VolumeAttachment CSIDriver CSINode", DISK),
+        **_each("Ingress IPAddress ServiceCIDR", _HOST_NAME),
+        **_each(
+            "Node CSIStorageCapacity DeviceClass DeviceTaintRule ResourceSlice",
+            Harm("scheduling", "changes where other people's pods can run"),
+        ),
+        **_each(
+            "CertificateSigningRequest PodCertificateRequest ClusterTrustBundle",
+            Harm("permissions", "creates credentials or trust that apply outside the run"),
+        ),
+        **_each(
+            "FlowSchema PriorityLevelConfiguration",
+            Harm("cluster", "changes how everyone's requests are throttled"),
+        ),
+        "StorageVersionMigration": Harm("cluster", "rewrites objects in all namespaces"),
+    }
+)
 ROUTE_KINDS: Final = tuple(
     _each("HTTPRoute GRPCRoute TLSRoute TCPRoute UDPRoute Route IngressRoute VirtualService")
 )
-CUSTOM_KINDS: Final[Mapping[str, Rule]] = {
-    "Gateway": _LOAD_BALANCER,
-    **dict.fromkeys(ROUTE_KINDS, _HOST_NAME),
-}
+CUSTOM_KINDS: Final[Mapping[str, Rule]] = frozendict(
+    {
+        "Gateway": _LOAD_BALANCER,
+        **dict.fromkeys(ROUTE_KINDS, _HOST_NAME),
+    }
+)
 """The custom resources that are known to do harm. The effect of all others is unknown, and is reported as such."""
 
 

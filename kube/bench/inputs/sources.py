@@ -120,7 +120,7 @@ class Source:
         volumes = [each for each in self.decode_pod().spec.volumes if each.name not in replaced]
         return [each.persistent_volume_claim.claim_name for each in volumes if each.persistent_volume_claim]
 
-    def build_dependency(self, tree: Tree, *, is_namespaced: bool = True) -> "Source":
+    def build_dependency(self, tree: Tree, *, is_namespaced: bool = True) -> Source:
         """Returns an object that this one needs, but that the user did not write."""
         namespace = self.namespace if is_namespaced else ""
         return Source(tree, tree["metadata"]["name"], self.error_at, namespace, is_namespaced)

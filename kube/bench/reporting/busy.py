@@ -6,6 +6,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+lazy import psutil
+
 from kube.base.process.usage import read_cpu_seconds
 
 LIMIT = 0.15
@@ -60,8 +62,6 @@ def find_cluster_processes(port: int) -> list[int]:
 
     `kube up` is the one process that listens there. Kubernetes has many, often of another user, which are found by name.
     """
-    import psutil  # noqa: PLC0415  # lazy import: it would add to the measured memory
-
     # On macOS, only root may list sockets. On Windows, psutil reports a failure as a RuntimeError.
     with suppress(psutil.Error, OSError, RuntimeError):
         listeners = {

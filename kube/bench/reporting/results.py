@@ -96,7 +96,7 @@ class RateTrial(Struct):
 
 
 class Search(Struct):
-    threshold: "Threshold"
+    threshold: Threshold
     trials: list[RateTrial]
 
     def table(self) -> list[list[str]]:

@@ -111,7 +111,7 @@ class Failover:
         return Check("holds", "writes went on after each stop of a member")
 
 
-def check_delivery(watches: Iterable[tuple["array[int]", set[int]]]) -> Check:
+def check_delivery(watches: Iterable[tuple[array[int], set[int]]]) -> Check:
     """Takes the versions that each watch got, and those that it must have got."""
     for versions, written in watches:
         distinct = set(versions)

@@ -12,7 +12,7 @@ class CopyOperation:
     copy: int
     due: float
     measurement: Measurement
-    on_end: Callable[["CopyOperation", float], None]
+    on_end: Callable[[CopyOperation, float], None]
     outstanding: int = 1
     stage: int = 0
     """How far a deletion has come."""

@@ -8,7 +8,7 @@ from kube.cel.interpreter.steps import Frame, Run
 from kube.cel.standard import map_contains_key
 from kube.cel.values import NONE, MapWithDefaultValue, Optional, type_of
 
-_ABSENT: Final = object()
+_ABSENT: Final = sentinel("_ABSENT")
 
 
 def build_field_access(run: Run, key: str, *, is_object: bool = False) -> Run:

@@ -20,10 +20,10 @@ from kube.cel.interpreter.steps import (
 )
 from kube.cel.syntax.tree import Comprehension, Node
 
-_END_OF_ITERATION: Final = object()
-_LOOP_CONDITION_COSTS: Final = {"all": 2, "exists": 3}
+_END_OF_ITERATION: Final = sentinel("_END_OF_ITERATION")
+_LOOP_CONDITION_COSTS: Final = frozendict({"all": 2, "exists": 3})
 """The cost of the loop condition, which checks before each iteration whether the result is already decided."""
-_APPEND_COSTS: Final = {"entries": 2, "exists_one": 2, "list": 12, "map": 3}
+_APPEND_COSTS: Final = frozendict({"entries": 2, "exists_one": 2, "list": 12, "map": 3})
 """The CEL cost of adding one element to each kind of macro result. Appending a literal to a list is an
 exception and costs 2.
 """

@@ -15,7 +15,7 @@ from kube.cel.types import BOOL, Type
 
 Frame = list[Any]
 Run = Callable[[Frame], Any]
-_NOT_CONSTANT: Final = object()
+_NOT_CONSTANT: Final = sentinel("_NOT_CONSTANT")
 
 
 class CompiledEvalStep(NamedTuple):
@@ -35,7 +35,7 @@ class CompiledEvalStep(NamedTuple):
     def is_constant(self) -> bool:
         return self.constant is not _NOT_CONSTANT
 
-    def with_json_to_cel_conversion(self, declared: Type) -> "CompiledEvalStep":
+    def with_json_to_cel_conversion(self, declared: Type) -> CompiledEvalStep:
         """Returns a wrapper around this compiled expression that converts its result from raw JSON to a CEL value."""
         if not self.raw:
             return self

@@ -47,27 +47,33 @@ def _check_uri(text: str) -> Sequence[str]:
     return ()
 
 
-_FORMATS_BY_NAME: Final[Mapping[str, NamedStringFormat]] = {
-    "dns1123Label": NamedStringFormat("DNS1123Label", names.name_is_dns_label, 30),
-    "dns1123Subdomain": NamedStringFormat("DNS1123Subdomain", names.name_is_dns_subdomain, 60),
-    "dns1035Label": NamedStringFormat("DNS1035Label", names.check_dns1035_label, 30),
-    "qualifiedName": NamedStringFormat("QualifiedName", names.check_label_key, 60),
-    "dns1123LabelPrefix": NamedStringFormat(
-        "DNS1123LabelPrefix", lambda text: names.name_is_dns_label(text, True), 30
-    ),
-    "dns1123SubdomainPrefix": NamedStringFormat(
-        "DNS1123SubdomainPrefix", lambda text: names.name_is_dns_subdomain(text, True), 60
-    ),
-    "dns1035LabelPrefix": NamedStringFormat(
-        "DNS1035LabelPrefix", lambda text: names.name_is_dns1035_label(text, True), 30
-    ),
-    "labelValue": NamedStringFormat("LabelValue", names.check_label_value, 40),
-    "uri": NamedStringFormat("URI", _check_uri, 1103),
-    "uuid": NamedStringFormat("uuid", _build_format_validator("uuid", "does not match the UUID format"), 70),
-    "byte": NamedStringFormat("byte", _build_format_validator("byte", "invalid base64"), 84),
-    "date": NamedStringFormat("date", _build_format_validator("date", "invalid date"), 71),
-    "datetime": NamedStringFormat("datetime", _build_format_validator("datetime", "invalid datetime"), 71),
-}
+_FORMATS_BY_NAME: Final[Mapping[str, NamedStringFormat]] = frozendict(
+    {
+        "dns1123Label": NamedStringFormat("DNS1123Label", names.name_is_dns_label, 30),
+        "dns1123Subdomain": NamedStringFormat("DNS1123Subdomain", names.name_is_dns_subdomain, 60),
+        "dns1035Label": NamedStringFormat("DNS1035Label", names.check_dns1035_label, 30),
+        "qualifiedName": NamedStringFormat("QualifiedName", names.check_label_key, 60),
+        "dns1123LabelPrefix": NamedStringFormat(
+            "DNS1123LabelPrefix", lambda text: names.name_is_dns_label(text, True), 30
+        ),
+        "dns1123SubdomainPrefix": NamedStringFormat(
+            "DNS1123SubdomainPrefix", lambda text: names.name_is_dns_subdomain(text, True), 60
+        ),
+        "dns1035LabelPrefix": NamedStringFormat(
+            "DNS1035LabelPrefix", lambda text: names.name_is_dns1035_label(text, True), 30
+        ),
+        "labelValue": NamedStringFormat("LabelValue", names.check_label_value, 40),
+        "uri": NamedStringFormat("URI", _check_uri, 1103),
+        "uuid": NamedStringFormat(
+            "uuid", _build_format_validator("uuid", "does not match the UUID format"), 70
+        ),
+        "byte": NamedStringFormat("byte", _build_format_validator("byte", "invalid base64"), 84),
+        "date": NamedStringFormat("date", _build_format_validator("date", "invalid date"), 71),
+        "datetime": NamedStringFormat(
+            "datetime", _build_format_validator("datetime", "invalid datetime"), 71
+        ),
+    }
+)
 
 
 def _validate_named_format(subject: NamedStringFormat, text: str) -> Optional:

@@ -20,7 +20,7 @@ _DIGITS: Final = re.compile("[0-9]*")
 _SUPERSCRIPT: Final = str.maketrans(
     "-0123456789", "\u207b\u2070\u00b9\u00b2\u00b3\u2074\u2075\u2076\u2077\u2078\u2079"
 )
-_NOT_FINITE: Final = {"Infinity": math.inf, "-Infinity": -math.inf, "NaN": math.nan}
+_NOT_FINITE: Final = frozendict({"Infinity": math.inf, "-Infinity": -math.inf, "NaN": math.nan})
 _DEFAULT_PRECISION: Final = 6
 _LARGEST_PRECISION: Final = 1_000_000
 _NUMBERS: Final = (Kind.INT, Kind.UINT)

@@ -28,16 +28,18 @@ from kube.cel.types import (
 )
 from kube.cel.values import DurationValue, Uint, equal, is_less_than, type_of
 
-_COMPARABLE: Final = {
-    "int": INT,
-    "uint": UINT,
-    "double": DOUBLE,
-    "bool": BOOL,
-    "duration": DURATION,
-    "timestamp": TIMESTAMP,
-    "string": STRING,
-    "bytes": BYTES,
-}
+_COMPARABLE: Final = frozendict(
+    {
+        "int": INT,
+        "uint": UINT,
+        "double": DOUBLE,
+        "bool": BOOL,
+        "duration": DURATION,
+        "timestamp": TIMESTAMP,
+        "string": STRING,
+        "bytes": BYTES,
+    }
+)
 _ZERO_AND_ADD_BY_TYPE: Final[dict[str, tuple[Any, Callable[[Any, Any], Any]]]] = {
     "int": (0, arithmetic.add),
     "uint": (Uint(0), lambda left, right: arithmetic.check_uint64(int(left) + int(right))),

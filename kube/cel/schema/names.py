@@ -8,7 +8,7 @@ from typing import Final
 
 from kube.cel.syntax.words import RESERVED_AND_KEYWORDS
 
-_ESCAPES: Final = {"__": "__underscores__", ".": "__dot__", "-": "__dash__", "/": "__slash__"}
+_ESCAPES: Final = frozendict({"__": "__underscores__", ".": "__dot__", "-": "__dash__", "/": "__slash__"})
 _ESCAPED: Final = re.compile("__|[-./]")
 _NAME: Final = re.compile("[a-zA-Z_./-][a-zA-Z0-9_./-]*")
 

@@ -63,7 +63,7 @@ _INT: Final = Type(Kind.INT, "int", min_size=1)
 _DOUBLE: Final = Type(Kind.DOUBLE, "double", convert=float, min_size=1)
 _MAP_KEY_TYPE: Final = Type(Kind.STRING, "string", min_size=2)
 _UNBOUNDED_STRING_TYPE: Final = Type(Kind.STRING, "string", min_size=2, max_elements=_MAX_STRING_LENGTH)
-_MAX_NAME_LENGTHS: Final = {"name": 253, "generateName": 252}
+_MAX_NAME_LENGTHS: Final = frozendict({"name": 253, "generateName": 252})
 
 
 def cel_type_for_schema(schema: Schema, name: str, *, is_resource: bool = False) -> Type | None:
@@ -90,7 +90,7 @@ def cel_type_for_schema(schema: Schema, name: str, *, is_resource: bool = False)
             return _SCALARS.get(kind)
 
 
-_SCALARS: Final = {"boolean": _BOOL, "integer": _INT, "number": _DOUBLE}
+_SCALARS: Final = frozendict({"boolean": _BOOL, "integer": _INT, "number": _DOUBLE})
 
 
 def _is_schema(value: Any) -> bool:
@@ -121,25 +121,31 @@ def _cel_type_for_string_schema(schema: Schema) -> Type:
     return _UNBOUNDED_STRING_TYPE
 
 
-_FORMATS: Final = {
-    "date": Type(
-        Kind.TIMESTAMP, "google.protobuf.Timestamp", convert=values.parse_date, min_size=12, max_elements=12
-    ),
-    "date-time": Type(
-        Kind.TIMESTAMP,
-        "google.protobuf.Timestamp",
-        convert=values.to_timestamp,
-        min_size=21,
-        max_elements=_MAX_JSON_TIME_LENGTH,
-    ),
-    "duration": Type(
-        Kind.DURATION,
-        "google.protobuf.Duration",
-        convert=values.to_duration,
-        min_size=3,
-        max_elements=_MAX_JSON_TIME_LENGTH,
-    ),
-}
+_FORMATS: Final = frozendict(
+    {
+        "date": Type(
+            Kind.TIMESTAMP,
+            "google.protobuf.Timestamp",
+            convert=values.parse_date,
+            min_size=12,
+            max_elements=12,
+        ),
+        "date-time": Type(
+            Kind.TIMESTAMP,
+            "google.protobuf.Timestamp",
+            convert=values.to_timestamp,
+            min_size=21,
+            max_elements=_MAX_JSON_TIME_LENGTH,
+        ),
+        "duration": Type(
+            Kind.DURATION,
+            "google.protobuf.Duration",
+            convert=values.to_duration,
+            min_size=3,
+            max_elements=_MAX_JSON_TIME_LENGTH,
+        ),
+    }
+)
 
 
 def _list_type(schema: Schema, name: str) -> Type | None:

@@ -117,7 +117,7 @@ def build_map_list_class(keys: tuple[str, ...]) -> type[list[Any]]:
 
         __hash__ = None
 
-        def __add__(self, other: Iterable[Any]) -> "KeyedList":
+        def __add__(self, other: Iterable[Any]) -> KeyedList:
             places, joined = {element_key(element): i for i, element in enumerate(self)}, KeyedList(self)
             for element in other:
                 if (place := places.get(element_key(element))) is None:

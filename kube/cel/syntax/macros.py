@@ -53,7 +53,7 @@ def expand_cel_bind_macro(
 
 
 def _expand_comprehension(
-    position: int, loop: "_ComprehensionMacro", target: syntax.Node, arguments: list[syntax.Node]
+    position: int, loop: _ComprehensionMacro, target: syntax.Node, arguments: list[syntax.Node]
 ) -> syntax.Node:
     variables = _iteration_variable_names(arguments[: loop.variables], loop.complaint)
     *tests, body = arguments[loop.variables :]
@@ -206,25 +206,27 @@ class _ComprehensionMacro(NamedTuple):
 
 
 _NOT_AN_IDENTIFIER_MESSAGE: Final = "argument is not an identifier"
-_COMPREHENSION_MACROS: Final = {
-    ("all", 2): _ComprehensionMacro(1, "all"),
-    ("all", 3): _ComprehensionMacro(2, "all"),
-    ("exists", 2): _ComprehensionMacro(1, "exists"),
-    ("exists", 3): _ComprehensionMacro(2, "exists"),
-    ("exists_one", 2): _ComprehensionMacro(1, "exists_one"),
-    ("exists_one", 3): _ComprehensionMacro(2, "exists_one"),
-    ("existsOne", 2): _ComprehensionMacro(1, "exists_one"),
-    ("existsOne", 3): _ComprehensionMacro(2, "exists_one"),
-    ("filter", 2): _ComprehensionMacro(1, "list", _NOT_AN_IDENTIFIER_MESSAGE, filters=True),
-    ("map", 2): _ComprehensionMacro(1, "list", _NOT_AN_IDENTIFIER_MESSAGE),
-    ("map", 3): _ComprehensionMacro(1, "list", _NOT_AN_IDENTIFIER_MESSAGE),
-    ("transformList", 3): _ComprehensionMacro(2, "list"),
-    ("transformList", 4): _ComprehensionMacro(2, "list"),
-    ("transformMap", 3): _ComprehensionMacro(2, "map"),
-    ("transformMap", 4): _ComprehensionMacro(2, "map"),
-    ("transformMapEntry", 3): _ComprehensionMacro(2, "entries"),
-    ("transformMapEntry", 4): _ComprehensionMacro(2, "entries"),
-}
+_COMPREHENSION_MACROS: Final = frozendict(
+    {
+        ("all", 2): _ComprehensionMacro(1, "all"),
+        ("all", 3): _ComprehensionMacro(2, "all"),
+        ("exists", 2): _ComprehensionMacro(1, "exists"),
+        ("exists", 3): _ComprehensionMacro(2, "exists"),
+        ("exists_one", 2): _ComprehensionMacro(1, "exists_one"),
+        ("exists_one", 3): _ComprehensionMacro(2, "exists_one"),
+        ("existsOne", 2): _ComprehensionMacro(1, "exists_one"),
+        ("existsOne", 3): _ComprehensionMacro(2, "exists_one"),
+        ("filter", 2): _ComprehensionMacro(1, "list", _NOT_AN_IDENTIFIER_MESSAGE, filters=True),
+        ("map", 2): _ComprehensionMacro(1, "list", _NOT_AN_IDENTIFIER_MESSAGE),
+        ("map", 3): _ComprehensionMacro(1, "list", _NOT_AN_IDENTIFIER_MESSAGE),
+        ("transformList", 3): _ComprehensionMacro(2, "list"),
+        ("transformList", 4): _ComprehensionMacro(2, "list"),
+        ("transformMap", 3): _ComprehensionMacro(2, "map"),
+        ("transformMap", 4): _ComprehensionMacro(2, "map"),
+        ("transformMapEntry", 3): _ComprehensionMacro(2, "entries"),
+        ("transformMapEntry", 4): _ComprehensionMacro(2, "entries"),
+    }
+)
 _OPTIONAL_MACROS: Final = {("optMap", 2), ("optFlatMap", 2)}
 
 

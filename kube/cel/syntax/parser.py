@@ -5,7 +5,7 @@ Kubernetes allows take no more of Python's stack than one.
 """
 
 from collections.abc import Callable, Generator
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final
 
 from kube.cel.errors import CompileIssue, build_compile_error
 from kube.cel.syntax import literals
@@ -15,28 +15,29 @@ from kube.cel.syntax.macros import MacroError, expand_cel_bind_macro, expand_mac
 from kube.cel.syntax.stream import ParseAborted, TokenStream, format_expected_tokens
 from kube.cel.syntax.words import RESERVED
 
-T = TypeVar("T")
-_Rule: TypeAlias = Generator[Any, syntax.Node, T]
+type _Rule[T] = Generator[Any, syntax.Node, T]
 
 _MAX_SOURCE_LENGTH: Final = 100_000
 _MAX_DEPTH: Final = 250
 _MAX_TREE_DEPTH: Final = 270
 """Unlike ``_MAX_DEPTH``, this counts every kind of node. The later passes take three stack frames for each."""
-_BINARY_OPERATORS: Final = {
-    "||": (1, "_||_"),
-    "&&": (2, "_&&_"),
-    **{sign: (3, f"_{sign}_") for sign in ("<", "<=", ">=", ">", "==", "!=")},
-    "in": (3, "@in"),
-    "+": (4, "_+_"),
-    "-": (4, "_-_"),
-    "*": (5, "_*_"),
-    "/": (5, "_/_"),
-    "%": (5, "_%_"),
-}
+_BINARY_OPERATORS: Final = frozendict(
+    {
+        "||": (1, "_||_"),
+        "&&": (2, "_&&_"),
+        **{sign: (3, f"_{sign}_") for sign in ("<", "<=", ">=", ">", "==", "!=")},
+        "in": (3, "@in"),
+        "+": (4, "_+_"),
+        "-": (4, "_-_"),
+        "*": (5, "_*_"),
+        "/": (5, "_/_"),
+        "%": (5, "_%_"),
+    }
+)
 _EXPRESSION_START_KINDS: Final = frozenset(
     ("NAME", "INT", "UINT", "FLOAT", "STRING", "BYTES", "true", "false", "null", "(", "[", "{", ".", "-", "!")
 )
-_CONSTANTS: Final = {"true": True, "false": False, "null": None}
+_CONSTANTS: Final = frozendict({"true": True, "false": False, "null": None})
 
 
 def parse(source: str, *, binds: bool = False) -> syntax.Node:

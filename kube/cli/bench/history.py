@@ -13,13 +13,15 @@ from kube.cli.errors import CommandError
 HISTORY = "history"
 _RUN_FILE = re.compile(r"\d{8}T\d{6}\.\d{3}Z-(.+)\.json")
 """The name of a run's file: the time at which it ended, and the benchmark. Names sort by time."""
-_SIGNATURES: Final = {
-    ".csv": rb'\xef\xbb\xbf"benchmark","row",',
-    ".html": rb"<!doctype html>.*content=\"default-src 'none'; style-src 'unsafe-inline'\"",
-    ".json": b"",  # save_run first copies it to the history
-    ".md": rb"# [^\n]*\n\n\*\*|\| ",
-    ".svg": rb'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 [0-9.]+ [0-9.]+" width="',
-}
+_SIGNATURES: Final = frozendict(
+    {
+        ".csv": rb'\xef\xbb\xbf"benchmark","row",',
+        ".html": rb"<!doctype html>.*content=\"default-src 'none'; style-src 'unsafe-inline'\"",
+        ".json": b"",  # save_run first copies it to the history
+        ".md": rb"# [^\n]*\n\n\*\*|\| ",
+        ".svg": rb'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 [0-9.]+ [0-9.]+" width="',
+    }
+)
 """How the reports of each type begin."""
 
 

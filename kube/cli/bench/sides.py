@@ -17,6 +17,9 @@ from kube.base.shell import split_command
 from kube.bench.errors import BenchmarkError
 from kube.bench.harness import FOR_USERS, Parser, parse, split_program
 from kube.cli.errors import CommandError
+lazy from kube.bench.http import kubeconfig
+lazy from kube.cli.bench import operator, run
+lazy from kube.client.kubeconfig.kubeconfig import load
 
 SWITCHES = ("--yes", "--expect-broken-pods", "-h", "--help")
 """The options of `kube bench run` that take no value."""
@@ -65,8 +68,6 @@ def split_by_file(arguments: list[str]) -> list[list[str]]:
 
 def choose_files(before: list[str], after: list[str], options: Namespace) -> tuple[Side, Side]:
     """Takes the arguments for each of two files. Raises UsageError and CommandError."""
-    from kube.cli.bench import run  # noqa: PLC0415  # slow to import
-
     flags = [word.partition("=")[0] for word in split_program(after)[0]]
     has_two_clusters = flags.count("--up") + flags.count("--kubeconfig") > 1 or flags.count("--context") > 1
     if options.against or options.sweep or options.baseline is not None or has_two_clusters:
@@ -185,22 +186,15 @@ def _choose_clusters(benchmark: str, arguments: list[str]) -> tuple[Side, Side] 
 
 
 def parse_options(benchmark: str, arguments: list[str]) -> Namespace:
-    from kube.cli.bench import operator, run  # noqa: PLC0415  # slow to import
-
     return parse(benchmark, operator if benchmark == "operator" else run, arguments)
 
 
 def _preview(benchmark: str, arguments: list[str]) -> str:
-    from kube.cli.bench import run  # noqa: PLC0415  # slow to import
-
     return run.read_plan(parse_options(benchmark, arguments)).preview()
 
 
 def confirm_once(cluster: dict[str, str], preview: Callable[[], str], *, ask: bool) -> None:
     """Also pins the context, so that `kubectl config use-context` can't send later turns to an unconfirmed server."""
-    from kube.bench.http import kubeconfig  # noqa: PLC0415  # slow to import
-    from kube.client.kubeconfig.kubeconfig import load  # noqa: PLC0415  # slow to import
-
     path = Path(cluster["kubeconfig"])
     try:
         kubeconfig.endpoint_of(path, cluster.get("context"), ask=ask, preview=preview)

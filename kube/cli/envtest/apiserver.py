@@ -13,6 +13,9 @@ from kube.cli.flags.access_options import add_access_options
 from kube.cli.flags.kubernetes_version import kubernetes_version_option
 from kube.cli.flags.leader_election import DURATION
 from kube.cli.flags.text import HOST, split_comma_list
+lazy from kube.base import logging
+lazy from kube.cli.envtest import process, settings
+lazy from kube.cli.runner import run
 
 _FILE: Final = click.Path(path_type=Path, dir_okay=False, exists=True)
 _FLAGS: Final[dict[str, dict[str, Any]]] = {
@@ -102,8 +105,8 @@ def _normalize_flag_values(name: str, option: click.Option, values: list[str]) -
 
 
 def _add_kube_apiserver_flags(function: Any) -> Any:
-    for name, settings in reversed(_FLAGS.items()):
-        function = click.option(f"--{name}", **settings)(function)
+    for name, attributes in reversed(_FLAGS.items()):
+        function = click.option(f"--{name}", **attributes)(function)
     return function
 
 
@@ -130,10 +133,6 @@ def apiserver(**flags: Any) -> None:
     gc.disable()  # startup creates little garbage, and the running cluster re-enables GC
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     # envtest runs --help before each start, so import the cluster late to keep that fast.
-    from kube.base import logging  # noqa: PLC0415  # lazy import: keeps --help fast
-    from kube.cli.envtest import process, settings  # noqa: PLC0415  # lazy import: keeps --help fast
-    from kube.cli.runner import run  # noqa: PLC0415  # lazy import: keeps --help fast
-
     logging.configure(level="DEBUG" if flags["v"] >= 4 else "INFO" if flags["v"] >= 1 else "WARNING")
     run(
         process.serve_with_etcd(

@@ -14,12 +14,14 @@ from kube.cli.flags.options import parse_controller_names
 from kube.cli.flags.programs import assume_success_option
 from kube.cli.stand_ins import PYTHON, is_existing_non_wrapper_file, write_wrapper_scripts
 
-_LAYOUTS: Final = {
-    "plain": "",
-    "setup-envtest": "k8s/{}",
-    "download-binary-assets": "{}",
-    "kube-api-test": "k8s/{}",
-}
+_LAYOUTS: Final = frozendict(
+    {
+        "plain": "",
+        "setup-envtest": "k8s/{}",
+        "download-binary-assets": "{}",
+        "kube-api-test": "k8s/{}",
+    }
+)
 """The subdirectory in which each tool looks for the binaries. ``{}`` is a name such as 1.37.0-linux-amd64."""
 _NO_KUBECTL: Final = ("sh", "-c", "echo 'install kubectl, and run kube envtest again' >&2; exit 1")
 

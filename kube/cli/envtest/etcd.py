@@ -13,8 +13,12 @@ from collections.abc import Callable
 from contextlib import chdir, suppress
 from pathlib import Path
 from typing import Final, NoReturn
+lazy import asyncio
 
 from kube.cli.envtest.handover import GRANTED, REQUEST, SOCKET
+lazy from kube.base import logging
+lazy from kube.cli.envtest.shared_store import JournaledEtcdStore
+lazy from kube.cli.errors import CommandError
 
 _HELP: Final = """Usage: etcd [OPTIONS]
 
@@ -84,12 +88,6 @@ class _EtcdProxy:
             return _connect_to_store_socket(self._folder)
 
     def _acquire_store(self) -> None:
-        import asyncio  # noqa: PLC0415  # lazy import: keeps startup fast
-
-        from kube.base import logging  # noqa: PLC0415  # lazy import: keeps startup fast
-        from kube.cli.envtest.shared_store import JournaledEtcdStore  # noqa: PLC0415  # lazy import: keeps startup fast
-        from kube.cli.errors import CommandError  # noqa: PLC0415  # lazy import: keeps startup fast
-
         logging.configure(level="WARNING")
         try:
             store, released = JournaledEtcdStore(self._folder), threading.Event()

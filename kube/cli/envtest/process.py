@@ -4,7 +4,7 @@ import asyncio
 import gc
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.server import ListenError
@@ -17,9 +17,9 @@ from kube.cluster.cluster import Cluster
 from kube.cluster.plan import ClusterExtensions
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.store.kv import Store
-
-if TYPE_CHECKING:
-    from kube.store.local import LocalStore
+lazy from kube.snapshots.contents import SnapshotContents
+lazy from kube.snapshots.snapshot import Snapshot
+lazy from kube.store.local import LocalStore
 
 
 async def serve_with_etcd(settings: dict[str, Any], servers: str, prefix: str) -> None:
@@ -42,9 +42,6 @@ def _build_etcd_settings(shared: JournaledEtcdStore) -> dict[str, Any]:
 
     settings: dict[str, Any] = {"extensions": ClusterExtensions(use_store=serve)}
     if (state := shared.journal.state) is not None:
-        from kube.snapshots.contents import SnapshotContents  # noqa: PLC0415  # lazy import: only needed to restore data
-        from kube.snapshots.snapshot import Snapshot  # noqa: PLC0415  # lazy import: only needed to restore data
-
         settings["snapshot"] = Snapshot(
             SnapshotContents(revision=state.revision, keys=state.keys, leases=state.leases, time=state.time)
         )

@@ -31,6 +31,7 @@ from kube.store.config import StoreConfig
 from kube.store.journal import StoreJournalFile
 from kube.store.local import LocalStore
 from kube.store.wal.disk import DataDirectoryError, DirectoryLockedError
+lazy from kube.snapshots.store import load_keys
 
 PREFIX: Final = "/registry"
 CONNECT_SECONDS: Final = 5.0
@@ -88,8 +89,6 @@ class JournaledEtcdStore:
             store = LocalStore(StoreConfig(replicas=1), clock, rng.fork("store"))
             parts.push_async_callback(store.aclose)
             if (state := self.journal.state) is not None:
-                from kube.snapshots.store import load_keys  # noqa: PLC0415  # lazy import: only needed to restore data
-
                 load_keys(store.front, state.revision, state.keys, state.leases)
             system = ActorSystem(clock=clock, rng=rng)
             parts.push_async_callback(system.stop)

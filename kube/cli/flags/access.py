@@ -38,6 +38,7 @@ from kube.cli.errors import CommandError, error_with_path, warn
 from kube.cli.flags.text import split_comma_list
 from kube.client.errors import KubeconfigError
 from kube.cluster import files
+lazy from kube.apiserver.authentication import configuration_file
 
 Flags = Mapping[str, Any]
 
@@ -151,8 +152,6 @@ def _load_authentication_config(
     else:
         if path is not None and by_flags:
             raise click.UsageError("authentication-config file and oidc-* flags are mutually exclusive")
-        from kube.apiserver.authentication import configuration_file  # noqa: PLC0415  # lazy import: imports CEL
-
         try:
             if path is not None:
                 found = _parse_authentication_config(path, issuer, path.read_bytes())
@@ -171,8 +170,6 @@ def _load_authentication_config(
 
 
 def _parse_authentication_config(path: Path, issuer: str, data: bytes) -> AuthenticationConfiguration:
-    from kube.apiserver.authentication import configuration_file  # noqa: PLC0415  # lazy import: imports CEL
-
     return configuration_file.load_configuration(data, issuer, str(path))
 
 

@@ -8,10 +8,11 @@ import click
 from click.core import ParameterSource
 
 from kube.cli.flags.leader_election import DURATION
+lazy from kube.cli.flags.access import auth_settings_from_flags
 
 _FILE: Final = click.Path(path_type=Path, dir_okay=False, exists=True)
 
-_FLAGS: Final[Mapping[str, dict[str, Any]]] = {
+_FLAGS: Final[Mapping[str, dict[str, Any]]] = frozendict({
     "anonymous-auth": {"type": bool, "help": "Whether requests without credentials are accepted. With the AlwaysAllow authorizer they never are.  [default: true]"},
     "client-ca-file": {"type": _FILE, "help": "More certificate authorities whose client certificates are accepted, PEM."},
     "token-auth-file": {"type": _FILE, "help": 'A CSV file of bearer tokens: token,user,uid,"group1,group2".'},
@@ -48,7 +49,7 @@ _FLAGS: Final[Mapping[str, dict[str, Any]]] = {
     "audit-log-maxage": {"default": 0, "type": click.IntRange(min=0), "help": "The days after which old files are deleted.  [default: never]"},
     "audit-webhook-config-file": {"type": _FILE, "help": "A kubeconfig whose server gets the events of the audit log."},
     "audit-webhook-batch-max-wait": {"default": "30s", "show_default": True, "type": DURATION, "help": "The maximum time to wait before a batch of events is sent."},
-}  # fmt: skip
+})  # fmt: skip
 
 
 def add_access_options[C: Callable[..., Any]](function: C) -> C:
@@ -71,8 +72,6 @@ def access_settings_from_flags(given: Mapping[str, Any]) -> dict[str, Any]:
     changed = {name.replace("_", "-") for name in given if source(name) is not ParameterSource.DEFAULT}
     if not changed:
         return {}
-    from kube.cli.flags.access import auth_settings_from_flags  # noqa: PLC0415  # lazy import: most clusters don't need it
-
     return auth_settings_from_flags(
         {name.replace("_", "-"): value for name, value in given.items()}, frozenset(changed)
     )

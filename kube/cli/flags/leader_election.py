@@ -1,11 +1,12 @@
 """Upstream's leader election flags, for components that must have only one active instance."""
 
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 
-C = TypeVar("C", bound=Callable[..., Any])
+lazy from kube.apimachinery.time import duration_seconds
+lazy from kube.client.leaderelection.candidate import ElectionConfig
 
 
 class _Duration(click.ParamType):  # type: ignore[type-arg]  # generic in some versions of click
@@ -14,8 +15,6 @@ class _Duration(click.ParamType):  # type: ignore[type-arg]  # generic in some v
     name = "duration"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        from kube.apimachinery.time import duration_seconds  # noqa: PLC0415  # lazy import: keeps --help fast
-
         try:
             return duration_seconds(value)
         except ValueError:
@@ -24,14 +23,16 @@ class _Duration(click.ParamType):  # type: ignore[type-arg]  # generic in some v
 
 DURATION: Final = _Duration()
 
-_DURATIONS: Final = {
-    "lease-duration": (
-        "15s",
-        "How long other processes wait after the Lease's last renewal before they take over.",
-    ),
-    "renew-deadline": ("10s", "How long this process keeps leading after the Lease's last renewal."),
-    "retry-period": ("2s", "How often the Lease is renewed."),
-}
+_DURATIONS: Final = frozendict(
+    {
+        "lease-duration": (
+            "15s",
+            "How long other processes wait after the Lease's last renewal before they take over.",
+        ),
+        "renew-deadline": ("10s", "How long this process keeps leading after the Lease's last renewal."),
+        "retry-period": ("2s", "How often the Lease is renewed."),
+    }
+)
 
 
 def add_leader_election_options[C: Callable[..., Any]](function: C) -> C:
@@ -55,7 +56,7 @@ def add_leader_election_options[C: Callable[..., Any]](function: C) -> C:
     )(function)
 
 
-def make_lease_options_decorator(name: str) -> Callable[[C], C]:
+def make_lease_options_decorator[C: Callable[..., Any]](name: str) -> Callable[[C], C]:
     """Adds the ``lease_name`` and ``lease_namespace`` options."""
 
     def add_options(function: C) -> C:
@@ -81,8 +82,6 @@ def build_election_config(
     """Returns an ElectionConfig, or False if leader election is off. Raises click.UsageError for inconsistent
     durations.
     """
-    from kube.client.leaderelection.candidate import ElectionConfig  # noqa: PLC0415  # lazy import: keeps --help fast
-
     if not leader_elect:
         return False
     try:

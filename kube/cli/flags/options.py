@@ -3,12 +3,14 @@
 import os
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 from click.core import ParameterSource
 
-F = TypeVar("F", bound=Callable[..., Any])
+lazy from kube.controllers.initializers import INITIALIZERS
+lazy from kube.controllers.names import select_enabled_controllers
+lazy from kube.cri.registries import RegistrySettings
 
 RUNTIMES: Final = ("simulated", "process", "oci", "containerd", "auto")
 IMAGE_DIRECTORY: Final = Path("~/.local/share/kube-actors/images")
@@ -25,7 +27,7 @@ output_option: Final = click.option(
 )
 
 
-def build_log_level_option(default: str) -> Callable[[F], F]:
+def build_log_level_option[F: Callable[..., Any]](default: str) -> Callable[[F], F]:
     """Returns a decorator that adds the ``--log-level`` option."""
     return click.option(
         "--log-level",
@@ -63,9 +65,6 @@ def parse_controller_names(text: str) -> tuple[str, ...]:
     """Parses a list of controller names. Raises BadParameter."""
     chosen = tuple(name.strip() for name in text.split(","))
     if chosen != ("*",):
-        from kube.controllers.initializers import INITIALIZERS  # noqa: PLC0415  # lazy import: not needed unless the flag is set
-        from kube.controllers.names import select_enabled_controllers  # noqa: PLC0415  # lazy import: not needed unless the flag is set
-
         try:
             select_enabled_controllers((*INITIALIZERS, "root-ca-certificate-publisher"), chosen)
         except ValueError as error:
@@ -127,8 +126,6 @@ def _parse_mirrors(texts: tuple[str, ...]) -> dict[str, list[str]]:
 def _validate_registry_settings(plain_http: tuple[str, ...], mirrors: dict[str, list[str]]) -> None:
     """Raises BadParameter if the registry settings are invalid."""
     if plain_http or mirrors:
-        from kube.cri.registries import RegistrySettings  # noqa: PLC0415  # lazy import: these flags are rarely used
-
         try:
             RegistrySettings.from_options(plain_http, mirrors)
         except ValueError as error:

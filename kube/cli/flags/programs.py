@@ -7,6 +7,9 @@ from typing import Any, Final
 import click
 
 from kube.cli.errors import CommandError
+lazy from kube.apimachinery.config_files import ConfigurationError
+lazy from kube.cri.programs.preflight import check_rules
+lazy from kube.cri.programs.rule_syntax import parse_rule_shorthand, parse_rules
 
 host_image_option: Final = click.option(
     "--host-image",
@@ -52,10 +55,6 @@ def load_image_rules(texts: tuple[str, ...], file: Path | None, *, strict: bool 
     """Returns the ImageRules from the command line, followed by those from the file. With ``strict``, their programs
     must exist. Raises CommandError.
     """
-    from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # lazy import: only these flags need it
-    from kube.cri.programs.preflight import check_rules  # noqa: PLC0415  # lazy import: only these flags need it
-    from kube.cri.programs.rule_syntax import parse_rule_shorthand, parse_rules  # noqa: PLC0415  # lazy import: only these flags need it
-
     try:
         rules = tuple(parse_rule_shorthand(text) for text in texts)
     except ValueError as error:

@@ -2,14 +2,14 @@
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from kube.cli.errors import CommandError
-
-if TYPE_CHECKING:
-    from kube.tracing.options import TracingOptions
+lazy from kube.apimachinery.config_files import ConfigurationError
+lazy from kube.tracing import configuration
+lazy from kube.tracing.options import TracingOptions
 
 
 def add_tracing_cli_options[C: Callable[..., Any]](function: C) -> C:
@@ -26,15 +26,12 @@ def add_tracing_cli_options[C: Callable[..., Any]](function: C) -> C:
     return endpoint(file(function))
 
 
-def load_tracing_options(file: Path | None, endpoint: str | None) -> "TracingOptions | None":
+def load_tracing_options(file: Path | None, endpoint: str | None) -> TracingOptions | None:
     """Returns the tracing options from the flags, or None if tracing is off. Raises UsageError or CommandError."""
     if file is None and endpoint is None:
         return None
     if file is not None and endpoint is not None:
         raise click.UsageError("--tracing-config-file names an endpoint too: give only one of the two")
-    from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # lazy import: tracing is rarely enabled
-    from kube.tracing import configuration  # noqa: PLC0415  # lazy import: tracing is rarely enabled
-
     try:
         if file is not None:
             return configuration.read(file.read_bytes(), str(file))

@@ -14,6 +14,9 @@ from kube.cli.flags.programs import (
     require_programs_option,
 )
 from kube.cli.stand_ins import PYTHON, write_wrapper_scripts
+lazy from kube.api.releases.features import resolve_features
+lazy from kube.cli.flags.switches import parse_bool_pairs
+lazy from kube.cri.programs.rule_syntax import parse_host_images
 
 
 @click.command()
@@ -111,8 +114,6 @@ def _list_images_with_rules(
     runtime: str, programs: tuple[str, ...], file: Path | None, host_images: tuple[str, ...]
 ) -> list[str]:
     """Also checks the rules, so that a mistake is reported before a suite starts."""
-    from kube.cri.programs.rule_syntax import parse_host_images  # noqa: PLC0415  # lazy import: only these flags need it
-
     try:
         rules = (*load_image_rules(programs, file), *parse_host_images(host_images))
     except ValueError as error:
@@ -127,9 +128,6 @@ def _list_images_with_rules(
 
 def _parse_feature_gates(text: str, version: str | None) -> dict[str, bool]:
     """Parses the gates. Without a version they are checked later, because a node image may choose one."""
-    from kube.api.releases.features import resolve_features  # noqa: PLC0415  # lazy import: keeps --help fast
-    from kube.cli.flags.switches import parse_bool_pairs  # noqa: PLC0415  # lazy import: keeps --help fast
-
     gates = dict(parse_bool_pairs("--feature-gates", text))
     if version is not None:
         try:

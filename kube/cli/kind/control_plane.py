@@ -34,11 +34,13 @@ _ENVTEST_ONLY_FLAGS: Final = (
     *("service-cluster-ip-range", "emulated-version", "kubernetes-version", "nodes", "controllers", "other-issuer"),
 )  # fmt: skip
 """Flags of the envtest replacement that would contradict the rest of a kind file."""
-_KUBEADM_FILES: Final = {
-    "service-account-signing-key-file": ("sa.key",),
-    "service-account-key-file": ("sa.key", "sa.pub"),
-    "client-ca-file": ("ca.crt",),
-}
+_KUBEADM_FILES: Final = frozendict(
+    {
+        "service-account-signing-key-file": ("sa.key",),
+        "service-account-key-file": ("sa.key", "sa.pub"),
+        "client-ca-file": ("ca.crt",),
+    }
+)
 """Files in /etc/kubernetes/pki that kubeadm creates. Without these flags, the cluster uses its own equivalents."""
 
 

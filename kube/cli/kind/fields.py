@@ -4,7 +4,7 @@ import json
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from fnmatch import fnmatchcase
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 
@@ -12,9 +12,7 @@ from kube.apimachinery.config_files import ConfigFieldError, ConfigFile, Configu
 from kube.cli.errors import warn
 from kube.cli.kind.config import UNSUPPORTED
 
-T = TypeVar("T")
-
-_HARMLESS_FIELDS_BY_REASON: Final = {
+_HARMLESS_FIELDS_BY_REASON: Final = frozendict({
     "all components share one log, which has warnings and errors": """*Args.v *Args.vmodule *Args.log-* *Args.logging-format
         *Configuration.logging.* containerd.debug.*""",
     "the store is in the cluster's process and in memory": "ClusterConfiguration.etcd.local.*",
@@ -40,7 +38,7 @@ _HARMLESS_FIELDS_BY_REASON: Final = {
     "the files in that directory are not read": "containerd.*.registry.config_path",
     "the nodes don't run containerd": """containerd.version containerd.*.enable_cdi containerd.*.snapshotter containerd.*.sandbox_image
         containerd.*.discard_unpacked_layers containerd.*.SystemdCgroup containerd.*.max_concurrent_downloads""",
-}  # fmt: skip
+})  # fmt: skip
 """Patterns of the fields whose absence does not change the meaning of a test."""
 
 
@@ -77,13 +75,13 @@ class Fields:
         """The place in kind's file that set or removed each field. Fields with kind's defaults are absent."""
         self._taken = set[str]()
 
-    def take(self, name: str, parse: Callable[[Any], T], default: T) -> T:
+    def take[T](self, name: str, parse: Callable[[Any], T], default: T) -> T:
         """Returns the parsed value of a field. Raises FieldError if ``parse`` rejects it."""
         self._taken.add(name)
         with self.locate_errors(name):
             return parse(self._values[name]) if name in self._values else default
 
-    def take_mapping(self, name: str, parse: Callable[[str], T]) -> dict[str, T]:
+    def take_mapping[T](self, name: str, parse: Callable[[str], T]) -> dict[str, T]:
         """Returns a mapping whose values are parsed from their form in a flag. Raises FieldError."""
         found = dict[str, T]()
         for key in self.list_names(f"{name}."):

@@ -14,6 +14,7 @@ from kube.cluster.names import Facts
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.programs.rule_syntax import parse_host_images
 from kube.cri.programs.rules import find_image_rule
+lazy from kube.cri.images.store import ImageStore
 
 
 def load_docker_image(facts: Facts, image: str) -> None:
@@ -49,8 +50,6 @@ def load_archives(facts: Facts, archives: Sequence[Path]) -> None:
             for each in archives
         )
         return
-    from kube.cri.images.store import ImageStore  # noqa: PLC0415  # lazy import: imports aiohttp
-
     for archive in archives:
         try:
             asyncio.run(ImageStore(Path(facts["imageDir"])).import_archive(archive, ""))

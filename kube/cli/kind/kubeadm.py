@@ -15,17 +15,21 @@ from kube.cli.errors import warn
 from kube.cli.kind.config import KindConfig, PatchedSection
 from kube.cli.kind.fields import Fields, flatten, format_value
 
-_SUBNETS: Final = {
-    "ipv4": ("10.244.0.0/16", "10.96.0.0/16"),
-    "ipv6": ("fd00:10:244::/56", "fd00:10:96::/112"),
-    "dual": ("10.244.0.0/16,fd00:10:244::/56", "10.96.0.0/16,fd00:10:96::/112"),
-}
-_FILE_FIELDS: Final[Mapping[str, Path]] = {
-    "ClusterConfiguration.apiServer.extraArgs.feature-gates": ("featureGates",),
-    "ClusterConfiguration.apiServer.extraArgs.runtime-config": ("runtimeConfig",),
-    "ClusterConfiguration.networking.podSubnet": ("networking", "podSubnet"),
-    "ClusterConfiguration.networking.serviceSubnet": ("networking", "serviceSubnet"),
-}
+_SUBNETS: Final = frozendict(
+    {
+        "ipv4": ("10.244.0.0/16", "10.96.0.0/16"),
+        "ipv6": ("fd00:10:244::/56", "fd00:10:96::/112"),
+        "dual": ("10.244.0.0/16,fd00:10:244::/56", "10.96.0.0/16,fd00:10:96::/112"),
+    }
+)
+_FILE_FIELDS: Final[Mapping[str, Path]] = frozendict(
+    {
+        "ClusterConfiguration.apiServer.extraArgs.feature-gates": ("featureGates",),
+        "ClusterConfiguration.apiServer.extraArgs.runtime-config": ("runtimeConfig",),
+        "ClusterConfiguration.networking.podSubnet": ("networking", "podSubnet"),
+        "ClusterConfiguration.networking.serviceSubnet": ("networking", "serviceSubnet"),
+    }
+)
 """The fields that kind fills in from its own file."""
 
 

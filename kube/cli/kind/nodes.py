@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial, reduce
 from pathlib import Path
-from typing import Any, Final, Literal, TypeVar
+from typing import Any, Final, Literal
 
 import msgspec
 
@@ -18,8 +18,6 @@ from kube.cli.kind.config import UNSUPPORTED, KindConfig, KindNodeConfig
 from kube.cli.kind.control_plane import check_component_gates, take_feature_gates
 from kube.cli.kind.fields import Fields, decode_value, format_value
 from kube.kubelet.config import ExtraMount
-
-T = TypeVar("T")
 
 CONTROL_PLANE: Final = "node-role.kubernetes.io/control-plane"
 _NO_LOAD_BALANCER: Final = "node.kubernetes.io/exclude-from-external-load-balancers"
@@ -44,7 +42,7 @@ def build_kubelet_fields(
     registration = f"{'Init' if node is config.init_node else 'Join'}Configuration.nodeRegistration."
     flags = registration + "kubeletExtraArgs."
 
-    def take_flag(name: str, parse: Callable[[str], T], default: T) -> T:
+    def take_flag[T](name: str, parse: Callable[[str], T], default: T) -> T:
         return own.take(flags + name, lambda value: parse(format_value(value)), default)
 
     gates = shared.take_mapping(_KUBELET + "featureGates", pflag.parse_bool)

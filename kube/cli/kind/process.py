@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager, redirect_stderr
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
@@ -27,9 +27,9 @@ from kube.cli.up.detached import redirect_output_to_log
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.names import NamedCluster, reserve_cluster_name
-
-if TYPE_CHECKING:
-    from kube.cluster.cluster import Cluster
+lazy from kube.cli.envtest.process import run_cluster_until_signal
+lazy from kube.cli.kind.component_pods import keep_component_pods
+lazy from kube.cluster.cluster import Cluster
 
 
 def _build_settings(options: str, source: str, copy: str) -> dict[str, Any]:
@@ -47,16 +47,14 @@ def _build_settings(options: str, source: str, copy: str) -> dict[str, Any]:
 
 
 @asynccontextmanager
-async def _complete_cluster(named: NamedCluster, cluster: "Cluster") -> AsyncIterator[None]:
-    from kube.cli.kind.component_pods import keep_component_pods  # noqa: PLC0415  # lazy import: see main
-
+async def _complete_cluster(named: NamedCluster, cluster: Cluster) -> AsyncIterator[None]:
     async with keep_component_pods(cluster):
         with _register_cluster(named, cluster):
             yield
 
 
 @contextmanager
-def _register_cluster(named: NamedCluster, cluster: "Cluster") -> Iterator[None]:
+def _register_cluster(named: NamedCluster, cluster: Cluster) -> Iterator[None]:
     path = named.directory / "kubeconfig"
     name, config = named.name, cluster.kubeconfig(named.name)
     (user,) = config.users.values()  # kind gives the user the same name as the context
@@ -90,8 +88,6 @@ def main() -> None:
         named = reserve_cluster_name(PREFIX + sys.argv[1])
         redirect_output_to_log(named)
         (named.directory / AUDIT_LOG).unlink(missing_ok=True)  # left by an earlier cluster with this name
-        from kube.cli.envtest.process import run_cluster_until_signal  # noqa: PLC0415  # lazy import: imports are faster once the garbage collector is off
-
         logging.configure(level="WARNING")
         run(run_cluster_until_signal(settings, partial(_complete_cluster, named)))
     except (CommandError, ConfigFileError, KubeconfigError, OSError) as error:

@@ -24,7 +24,6 @@ from kube.apimachinery.time import TimeError, duration_nanoseconds
 from kube.base.version import VERSION, get_go_architecture
 from kube.cli.clusters import down
 from kube.cli.errors import CommandError
-from kube.cli.flags.options import F
 from kube.cli.flags.text import require_utf8_arguments, split_comma_list
 from kube.cli.kind import config as configs
 from kube.cli.kind.arguments import rewrite_arguments
@@ -34,6 +33,8 @@ from kube.cli.up.detached import launch_detached_cluster
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.names import Facts
+lazy from kube.apimachinery.errors import ApiError
+lazy from kube.cli.kind import images, logs
 
 KIND_VERSION: Final = "0.32.0"
 """The kind release whose command line this emulates. Scripts check this version."""
@@ -50,7 +51,7 @@ def _validate_cluster_name(name: str) -> str:
     return name
 
 
-def _make_cluster_name_option(default: str = "kind") -> Callable[[F], F]:
+def _make_cluster_name_option[F: Callable[..., Any]](default: str = "kind") -> Callable[[F], F]:
     return click.option(
         "--name",
         "-n",
@@ -267,9 +268,6 @@ def export_kubeconfig(name: str, path: str) -> None:
 @_make_cluster_name_option()
 def export_logs(folder: Path | None, name: str) -> None:
     """Exports the logs to FOLDER, or to a temporary folder."""
-    from kube.apimachinery.errors import ApiError  # noqa: PLC0415  # lazy import: only this command needs a client
-    from kube.cli.kind import logs  # noqa: PLC0415  # lazy import: only this command needs a client
-
     facts = list_running_kind_clusters().get(name)
     log = get_named_cluster(name).log.expanduser()
     if facts is None and not log.exists():
@@ -294,8 +292,6 @@ def export_logs(folder: Path | None, name: str) -> None:
 @_nodes_option
 def load_docker_image(names: tuple[str, ...], name: str, nodes: tuple[str, ...]) -> None:
     """Loads images from Docker. Skips images that were passed to 'kube kind --host-image'."""
-    from kube.cli.kind import images  # noqa: PLC0415  # lazy import: only kind load needs it
-
     facts = _find_cluster(name, nodes)
     for image in dict.fromkeys(names):
         images.load_docker_image(facts, image)
@@ -309,8 +305,6 @@ def load_docker_image(names: tuple[str, ...], name: str, nodes: tuple[str, ...])
 @_nodes_option
 def load_image_archive(archives: tuple[Path, ...], name: str, nodes: tuple[str, ...]) -> None:
     """Loads images from archives."""
-    from kube.cli.kind import images  # noqa: PLC0415  # lazy import: only kind load needs it
-
     images.load_archives(_find_cluster(name, nodes), archives)
 
 

@@ -28,8 +28,8 @@ from kube.kubelet.simulated.cluster_script import ClusterScript
 
 Network = IPv4Network | IPv6Network
 _NETWORKING: Final = "ClusterConfiguration.networking."
-_NODE_MASKS: Final = {4: 24, 6: 64}
-_IP_VERSIONS: Final = {"ipv4": [4], "ipv6": [6], "dual": [4, 6]}
+_NODE_MASKS: Final = frozendict({4: 24, 6: 64})
+_IP_VERSIONS: Final = frozendict({"ipv4": [4], "ipv6": [6], "dual": [4, 6]})
 
 
 class Options(msgspec.Struct, frozen=True, kw_only=True):

@@ -20,6 +20,12 @@ from kube.cli.flags.options import (
     runtime_option,
 )
 from kube.cli.flags.programs import host_image_option, load_image_rules
+lazy from kube.cli.shake import project
+lazy from kube.cli.shake.process import ShakeCommandRunner
+lazy from kube.cli.shake.reports import ShakeReportWriter
+lazy from kube.cluster.config import ClusterConfig
+lazy from kube.shake.core.plan import validate_fault_pattern
+lazy from kube.shake.settings import ShakeSetupError, build_settings
 
 _CLUSTER_FLAGS: Final = ("nodes", "controllers", "runtime", "host_images", "plain_http", "registry_mirrors")
 _REPLAY_COMMAND_FLAGS: Final = (
@@ -36,10 +42,12 @@ _REPLAY_COMMAND_FLAGS: Final = (
     *_CLUSTER_FLAGS,
 )
 """The flags that are copied into the suggested ``kube shake --replay`` command."""
-_CONFLICTING_FLAGS: Final = {
-    "replay": ("only", "shard", "list", "accept"),
-    "list": ("junit", "known"),
-}
+_CONFLICTING_FLAGS: Final = frozendict(
+    {
+        "replay": ("only", "shard", "list", "accept"),
+        "list": ("junit", "known"),
+    }
+)
 """Maps a flag to the flags that have no effect when it is given."""
 
 
@@ -189,13 +197,6 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
     (inconclusive). It is also 3 if fewer than --min-coverage of the trials were conclusive, or if one kind of
     fault had no conclusive trial.
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
-    from kube.cli.shake import project  # noqa: PLC0415  # lazy import: keeps --help fast
-    from kube.cli.shake.process import ShakeCommandRunner  # noqa: PLC0415  # lazy import: keeps --help fast
-    from kube.cli.shake.reports import ShakeReportWriter  # noqa: PLC0415  # lazy import: keeps --help fast
-    from kube.cluster.config import ClusterConfig  # noqa: PLC0415  # lazy import: keeps --help fast
-    from kube.shake.core.plan import validate_fault_pattern  # noqa: PLC0415  # lazy import: keeps --help fast
-    from kube.shake.settings import ShakeSetupError, build_settings  # noqa: PLC0415  # lazy import: keeps --help fast
-
     for name, others in _CONFLICTING_FLAGS.items():
         for other in filter(is_flag_set, others if is_flag_set(name) else ()):
             raise click.UsageError(f"--{other} has no effect with --{name}: leave out --{other}")

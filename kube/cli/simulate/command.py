@@ -11,6 +11,10 @@ from click.core import ParameterSource
 from kube.base import logging
 from kube.cli.errors import CommandError
 from kube.cli.flags.options import build_log_level_option
+lazy from kube.cli.simulate import process, questions
+lazy from kube.cli.simulate.questions import CapacityQueryFlags, SimulationQuestionRunner
+lazy from kube.scenarios.ledger import parse_accepted_reasons
+lazy from kube.scenarios.reporting.report import GENERATOR_META_TAG
 
 
 @click.command()
@@ -135,9 +139,6 @@ def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
       steps: [{at: 20m, drain: {zone: a}}]
       expect: [{stepsComplete: true}]
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
-    from kube.cli.simulate import process  # noqa: PLC0415  # lazy import: keeps --help fast
-    from kube.scenarios.ledger import parse_accepted_reasons  # noqa: PLC0415  # lazy import: keeps --help fast
-
     if kubeconfig is not None and schedulers:
         raise CommandError(f"--scheduler-config: {process.EXTERNAL_SCHEDULER_CONFIG_ERROR}")
     try:
@@ -156,14 +157,10 @@ def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
             raise click.UsageError(
                 "--save-dump takes only --kubeconfig and --context. Use the dump afterwards, with --from."
             )
-        from kube.cli.simulate import questions  # noqa: PLC0415  # lazy import: keeps --help fast
-
         questions.save_dump(save_dump.expanduser(), question["cluster"], question["context"])
         return
     if not scenarios:
         _validate_capacity_query_flags(question, schedulers, output)
-        from kube.cli.simulate.questions import CapacityQueryFlags, SimulationQuestionRunner  # noqa: PLC0415  # lazy import: keeps --help fast
-
         runner = SimulationQuestionRunner(CapacityQueryFlags(**question), next(iter(schedulers), None), seed)
         with process.report_contradictions():
             runner.print_answer_and_exit(accepted, as_json=output == "json")
@@ -217,8 +214,6 @@ def _validate_capacity_query_flags(
 
 def _check_can_overwrite(report: Path) -> None:
     """Raises CommandError if the report would overwrite a file that is not an earlier report."""
-    from kube.scenarios.reporting.report import GENERATOR_META_TAG  # noqa: PLC0415  # lazy import: keeps --help fast
-
     if report.is_dir() or (
         report.is_file()
         and report.stat().st_size

@@ -40,6 +40,19 @@ from kube.cli.flags.text import HOST, split_comma_list
 from kube.cli.flags.tracing import add_tracing_cli_options, load_tracing_options
 from kube.cli.runner import exit_on_ctrl_c, run
 from kube.cluster.names import NamedCluster, reserve_cluster_name
+lazy from kube.api.resources.table import list_runtime_config_keys
+lazy from kube.apimachinery.config_files import ConfigFileError, ConfigurationError
+lazy from kube.apiserver.admission.plugins import names
+lazy from kube.apiserver.storage import encryption_configuration
+lazy from kube.base import logging
+lazy from kube.cli.flags.key_pair import check_browser_certificate, load_key_pair
+lazy from kube.cli.up.detached import redirect_output_to_log, start_detached
+lazy from kube.cli.up.process import run_cluster_until_stopped
+lazy from kube.cli.up.sources import read_manifests
+lazy from kube.etcd.client.config import EtcdURLError, parse_url
+lazy from kube.kubelet.simulated.cluster_script import ClusterScript
+lazy from kube.snapshots.snapshot import Snapshot, SnapshotError
+lazy from kube.store.wal.member_count import read_member_count
 
 REPLICAS: Final = (1, 3, 5)
 _DEFAULT_REPLICAS: Final = 3
@@ -282,8 +295,6 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
 ) -> None:
     """Run a cluster in the foreground. Ctrl-C stops it."""
     if detach:
-        from kube.cli.up.detached import start_detached  # noqa: PLC0415  # lazy import: only needed with --detach
-
         start_detached(path, as_json=output == "json", reads_stdin="-" in files)
         return
     settings: dict[str, Any] = {
@@ -334,8 +345,6 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     if programs or programs_file is not None:
         settings["programs"] = load_image_rules(programs, programs_file, strict=bool(files))
     if files:
-        from kube.cli.up.sources import read_manifests  # noqa: PLC0415  # lazy import: only --filename needs it
-
         settings["manifests"] = read_manifests(files, recursive=recursive)
     elif recursive:
         raise click.UsageError("--recursive needs --filename")
@@ -352,8 +361,6 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     # With --merge, the cluster needs a name for its context in ~/.kube/config.
     cluster = reserve_cluster_name(name) if name or merge or is_detached or not path else NamedCluster()
     if is_detached:
-        from kube.cli.up.detached import redirect_output_to_log  # noqa: PLC0415  # lazy import: only needed with --detach
-
         redirect_output_to_log(cluster)
     path = path or cluster.kubeconfig
     _check_kubeconfig_writable(path.expanduser())
@@ -364,9 +371,6 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     # Disable gRPC's fork support, which would only log noise when real nodes start subprocesses.
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "false")
-    from kube.base import logging  # noqa: PLC0415  # lazy import: keeps --help and usage errors fast
-    from kube.cli.up.process import run_cluster_until_stopped  # noqa: PLC0415  # lazy import: keeps --help and usage errors fast
-
     stream: Any = None
     if settings[
         "print_logs"
@@ -412,8 +416,6 @@ def _parse_runtime_config(text: str) -> dict[str, bool]:
     """Parses ``--runtime-config``. Raises BadParameter."""
     if not text:
         return {}
-    from kube.api.resources.table import list_runtime_config_keys  # noqa: PLC0415  # lazy import: keeps --help fast
-
     chosen = dict[str, bool]()
     for part in text.split(","):
         version, _, value = part.strip().partition("=")
@@ -428,8 +430,6 @@ def _parse_runtime_config(text: str) -> dict[str, bool]:
 def _parse_admission_plugins(enable: str = "", disable: str = "") -> tuple[str, ...]:
     """Parses and validates the plugin names in ``enable`` or ``disable``, whichever is given. Raises BadParameter."""
     if enable or disable:
-        from kube.apiserver.admission.plugins import names  # noqa: PLC0415  # lazy import: not needed unless the flags are set
-
         try:
             names.validate_plugin_names(split_comma_list(enable), split_comma_list(disable))
         except ValueError as error:
@@ -441,8 +441,6 @@ def _settings_from_snapshot(file: Path, settings: dict[str, Any]) -> dict[str, A
     """Returns the ``Cluster`` settings for starting from a snapshot file. Only explicitly set flags override
     the snapshot's settings. Raises CommandError.
     """
-    from kube.snapshots.snapshot import Snapshot, SnapshotError  # noqa: PLC0415  # lazy import: only --from needs it
-
     try:
         snapshot = Snapshot.load(file)
     except (SnapshotError, OSError) as error:
@@ -454,8 +452,6 @@ def _settings_from_snapshot(file: Path, settings: dict[str, Any]) -> dict[str, A
 
 
 def _read_serving_certificate(certificate: Path | None, key: Path | None) -> tuple[bytes, bytes]:
-    from kube.cli.flags.key_pair import check_browser_certificate, load_key_pair  # noqa: PLC0415  # lazy import: few clusters need it
-
     pair = load_key_pair(certificate, key)
     assert pair is not None
     check_browser_certificate(pair.certificate)
@@ -464,9 +460,6 @@ def _read_serving_certificate(certificate: Path | None, key: Path | None) -> tup
 
 def _read_encryption_config(file: Path) -> bytes:
     """Returns the file's content. Raises CommandError if it is not a valid EncryptionConfiguration."""
-    from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # lazy import: only needed for encryption
-    from kube.apiserver.storage import encryption_configuration  # noqa: PLC0415  # lazy import: only needed for encryption
-
     content = file.read_bytes()
     try:
         encryption_configuration.read(content, str(file))
@@ -477,9 +470,6 @@ def _read_encryption_config(file: Path) -> bytes:
 
 def _load_simulation(file: Path) -> Any:
     """Loads a ClusterScript from a file. Raises CommandError."""
-    from kube.apimachinery.config_files import ConfigFileError  # noqa: PLC0415  # lazy import: only --simulation needs it
-    from kube.kubelet.simulated.cluster_script import ClusterScript  # noqa: PLC0415  # lazy import: only --simulation needs it
-
     try:
         return ClusterScript.read(file)
     except (ConfigFileError, OSError) as error:
@@ -489,15 +479,11 @@ def _load_simulation(file: Path) -> Any:
 def _choose_replicas(given: str | None, data_dir: Path | None) -> int:
     if given is not None or data_dir is None:
         return int(given or _DEFAULT_REPLICAS)
-    from kube.store.wal.member_count import read_member_count  # noqa: PLC0415  # lazy import: keeps --help fast
-
     return read_member_count(data_dir.expanduser(), _DEFAULT_REPLICAS)
 
 
 def _parse_store_url(url: str, **files: str) -> Any:
     """Parses the ``--store`` URL into an Etcd3Config. Raises CommandError."""
-    from kube.etcd.client.config import EtcdURLError, parse_url  # noqa: PLC0415  # lazy import: only --store needs it
-
     require_etcd_dependencies()
     try:
         return parse_url(url, **files)

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import AsyncExitStack, ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError
@@ -33,9 +33,11 @@ from kube.etcd.client.config import EtcdURLError
 from kube.sdk.rendering import RenderError
 from kube.store.errors import StoreError
 from kube.store.wal.disk import DataDirectoryError
-
-if TYPE_CHECKING:
-    from kube.dashboard.server import Dashboard
+lazy from kube.cli.up import application, problems
+lazy from kube.cli.up.live import show_status_line
+lazy from kube.cluster.manifest_changes import describe_rejection
+lazy from kube.dashboard.server import Dashboard
+lazy from kube.sdk.manifest_reader import expand_charts
 
 DEFAULT_PORT: Final = 6443
 
@@ -64,9 +66,6 @@ async def run_cluster_until_stopped(
         facts = _build_cluster_info(running, settings, cluster, paths[-1])
         beside = [partial(_renew_kubeconfig, running, written, paths)]
         if "manifests" in settings:
-            from kube.cli.up import application, problems  # noqa: PLC0415  # lazy import: only --filename needs them
-            from kube.sdk.manifest_reader import expand_charts  # noqa: PLC0415  # likewise
-
             items = expand_charts(settings["manifests"])
             facts |= await application.describe_application(running, items)
             reporter = problems.StartProblems(running.client, items, kubectl)
@@ -80,8 +79,6 @@ async def run_cluster_until_stopped(
         gc.set_threshold(*GC_THRESHOLDS)
         gc.enable()
         if _is_terminal_foreground_process() and not as_json and not running.config.print_logs:
-            from kube.cli.up.live import show_status_line  # noqa: PLC0415  # lazy import: only terminals need rich
-
             beside.append(partial(show_status_line, running))
         published = dict(facts)
         if sys.platform != "win32" and page is None and cluster.is_name_reserved:
@@ -124,8 +121,6 @@ async def _start_cluster(
         flag = "--publish" if is_published else "--port (or --etcd-port)"
         raise CommandError(f"{error}; choose another port with {flag}, or 0 for a free one") from None
     except ApiError as error:
-        from kube.cluster.manifest_changes import describe_rejection  # noqa: PLC0415  # lazy import: only --filename needs it
-
         raise CommandError(describe_rejection(error)) from None
     except (
         StoreError,
@@ -150,10 +145,8 @@ def _is_terminal_foreground_process() -> bool:
         return True
 
 
-async def _start_dashboard(running: Cluster) -> "Dashboard":
+async def _start_dashboard(running: Cluster) -> Dashboard:
     """Starts the dashboard server. Raises CommandError."""
-    from kube.dashboard.server import Dashboard  # noqa: PLC0415  # lazy import: only --dashboard needs it
-
     page = Dashboard(running)
     try:
         await page.start()

@@ -31,7 +31,7 @@ def _index_by_selector(obj: Any) -> list[str]:
     return [*paths[1:], paths[-1] + _END]
 
 
-SELECTOR_INDEX: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = {_INDEX: _index_by_selector}
+SELECTOR_INDEX: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = frozendict({_INDEX: _index_by_selector})
 
 
 def find_objects_that_select[T: HasMetadata](lister: Lister[T], obj: HasMetadata) -> list[T]:

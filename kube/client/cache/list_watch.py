@@ -38,7 +38,7 @@ class ListWatchResultMessage(msgspec.Struct, frozen=True):
     ``ListWatch.iter_changes_by_event`` or ``ListWatch.receive``.
     """
 
-    attempt: "_ListOrWatchAttempt"
+    attempt: _ListOrWatchAttempt
     act: Callable[[Any], Iterable[Sequence[Change[Any]]]]
     argument: Any
 
@@ -48,7 +48,7 @@ class _ListOrWatchAttempt:
 
     __slots__ = ("_stream",)
 
-    def __init__(self, stream: "ListWatch[Any]") -> None:
+    def __init__(self, stream: ListWatch[Any]) -> None:
         self._stream = stream
 
     def deliver(self, events: Sequence[AnyWatchEvent]) -> bool:

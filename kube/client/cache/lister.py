@@ -7,12 +7,11 @@ caller awaits. Only iterating over the lister itself gives a live view.
 import heapq
 from collections.abc import Callable, Iterator, Mapping
 from itertools import chain
-from types import MappingProxyType
 from typing import Any, Final, Protocol
 
 from kube.client.keys import HasMetadata, Key
 
-NO_ENTRIES: Final[Mapping[str, Any]] = MappingProxyType({})
+NO_ENTRIES: Final[Mapping[str, Any]] = frozendict()
 """A shared empty mapping, so that thousands of caches without an index don't each need their own."""
 
 

@@ -9,7 +9,7 @@ import heapq
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from kube.apimachinery.labels import EQUALS, IN, Selector
 from kube.base.callbacks import call_host_function, is_host_code, require_plain_callback
@@ -17,12 +17,10 @@ from kube.base.logging import USER, get_logger
 from kube.client.cache.lister import NO_ENTRIES, LabelMatcher, Lister
 from kube.client.keys import HasMetadata, Key, meta_namespace_key, object_key
 
-T = TypeVar("T", bound=HasMetadata)
-
-IndexFunction = Callable[[T], Iterable[str]]
+type IndexFunction[T: HasMetadata] = Callable[[T], Iterable[str]]
 """Returns the values under which an object is indexed. An object without values is left out of the index."""
 
-Change = tuple[T | None, T | None]
+type Change[T: HasMetadata] = tuple[T | None, T | None]
 """A pair of the old and the new object: ``(None, new)`` is an addition, ``(old, new)`` an update with the
 same UID, and ``(old, None)`` a deletion.
 """
@@ -56,7 +54,7 @@ class _HostIndexFunction:
         return dict.fromkeys([values] if values and isinstance(values, str) else values)
 
 
-class Indexer(Lister[T]):
+class Indexer[T: HasMetadata](Lister[T]):
     """The writable side of a cache, which has a single writer. Objects are not copied.
 
     If an index function raises for an object, the object is cached but left out of that index.

@@ -3,7 +3,6 @@
 import weakref
 from collections.abc import Mapping, Sequence
 from functools import partial
-from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Literal, TypedDict, Unpack, dataclass_transform
 
 import msgspec
@@ -136,7 +135,7 @@ class _ModelMeta(StructMeta):
                 raise unknown_argument_error(f"class {name}", key, known)
         if "group" in options:
             bases = (cls._build_base_with_type_meta(bases, options.setdefault("kind", name), options),)
-        namespace["_options"] = MappingProxyType(options)
+        namespace["_options"] = frozendict(options)
         # _GIVEN_FIELDS needs weak references, which msgspec allows only with the garbage collector.
         given |= {"gc": True, "weakref": True}
         return super().__new__(cls, name, bases, namespace, **{"kw_only": True, **given})

@@ -26,7 +26,7 @@ Checkpoint = Callable[[], Awaitable[None]]
 """Lets other tasks run during the conversion of a long list."""
 _MAX_RECENT_OBJECTS: Final = 16
 _ITEMS_PER_CHECKPOINT: Final = 64
-_ABSENT: Final = object()
+_ABSENT: Final = sentinel("_ABSENT")
 
 
 def report_mismatch(error: ClassMismatchError) -> None:

@@ -11,22 +11,26 @@ from msgspec import UNSET, inspect
 
 from kube.client.classes import codec
 
-_COLLECTIONS: Final[Mapping[type, type]] = {
-    inspect.FrozenSetType: frozenset,
-    inspect.SetType: set,
-    inspect.VarTupleType: tuple,
-}
-SCALAR_EXAMPLES: Final[Mapping[type, tuple[object, object]]] = {
-    inspect.BoolType: (False, True),
-    inspect.BytesType: (b"", b"1"),
-    inspect.CustomType: ("", "1"),
-    inspect.DateTimeType: (datetime(1970, 1, 1, tzinfo=UTC), datetime(2222, 2, 2, 2, 2, 2, tzinfo=UTC)),
-    inspect.DateType: (date(1970, 1, 1), date(2222, 2, 2)),
-    inspect.FloatType: (0.0, 9999.5),
-    inspect.IntType: (0, 9999),
-    inspect.StrType: ("", "1"),
-    inspect.UUIDType: (UUID(int=0), UUID(int=1)),
-}
+_COLLECTIONS: Final[Mapping[type, type]] = frozendict(
+    {
+        inspect.FrozenSetType: frozenset,
+        inspect.SetType: set,
+        inspect.VarTupleType: tuple,
+    }
+)
+SCALAR_EXAMPLES: Final[Mapping[type, tuple[object, object]]] = frozendict(
+    {
+        inspect.BoolType: (False, True),
+        inspect.BytesType: (b"", b"1"),
+        inspect.CustomType: ("", "1"),
+        inspect.DateTimeType: (datetime(1970, 1, 1, tzinfo=UTC), datetime(2222, 2, 2, 2, 2, 2, tzinfo=UTC)),
+        inspect.DateType: (date(1970, 1, 1), date(2222, 2, 2)),
+        inspect.FloatType: (0.0, 9999.5),
+        inspect.IntType: (0, 9999),
+        inspect.StrType: ("", "1"),
+        inspect.UUIDType: (UUID(int=0), UUID(int=1)),
+    }
+)
 """The zero value of each type, and one that is far from it."""
 
 

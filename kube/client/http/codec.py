@@ -39,21 +39,23 @@ MAX_EVENT_BYTES: Final = 64 * 1024 * 1024
 
 _COLLECTION_VERBS: Final = ("list", "watch", "deletecollection")
 _WRITE_VERBS: Final = ("create", "update", "patch")
-_PARAMETERS: Final = {
-    "resourceVersion": ("resource_version", ("get", "delete", *_COLLECTION_VERBS)),
-    "labelSelector": ("label_selector", _COLLECTION_VERBS),
-    "fieldSelector": ("field_selector", _COLLECTION_VERBS),
-    "metricLabelSelector": ("metric_label_selector", ("list",)),
-    "resourceVersionMatch": ("resource_version_match", _COLLECTION_VERBS),
-    "continue": ("continue_", _COLLECTION_VERBS),
-    "limit": ("limit", _COLLECTION_VERBS),
-    "timeoutSeconds": ("timeout_seconds", _COLLECTION_VERBS),
-    "allowWatchBookmarks": ("allow_watch_bookmarks", _COLLECTION_VERBS),
-    "sendInitialEvents": ("send_initial_events", _COLLECTION_VERBS),
-    "fieldManager": ("field_manager", _WRITE_VERBS),
-    "fieldValidation": ("field_validation", _WRITE_VERBS),
-    "force": ("force", _WRITE_VERBS),
-}
+_PARAMETERS: Final = frozendict(
+    {
+        "resourceVersion": ("resource_version", ("get", "delete", *_COLLECTION_VERBS)),
+        "labelSelector": ("label_selector", _COLLECTION_VERBS),
+        "fieldSelector": ("field_selector", _COLLECTION_VERBS),
+        "metricLabelSelector": ("metric_label_selector", ("list",)),
+        "resourceVersionMatch": ("resource_version_match", _COLLECTION_VERBS),
+        "continue": ("continue_", _COLLECTION_VERBS),
+        "limit": ("limit", _COLLECTION_VERBS),
+        "timeoutSeconds": ("timeout_seconds", _COLLECTION_VERBS),
+        "allowWatchBookmarks": ("allow_watch_bookmarks", _COLLECTION_VERBS),
+        "sendInitialEvents": ("send_initial_events", _COLLECTION_VERBS),
+        "fieldManager": ("field_manager", _WRITE_VERBS),
+        "fieldValidation": ("field_validation", _WRITE_VERBS),
+        "force": ("force", _WRITE_VERBS),
+    }
+)
 """Maps each query parameter to its ``RequestOptions`` field and the verbs that accept it."""
 
 

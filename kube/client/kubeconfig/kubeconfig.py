@@ -11,7 +11,7 @@ import ssl
 from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import Any, Final, cast
 
 import msgspec
 from msgspec import Struct, field
@@ -19,7 +19,6 @@ from msgspec.structs import astuple
 
 from kube.apimachinery import config_files
 from kube.base.logging import get_logger
-from kube.base.on_demand import LazyModule
 from kube.base.paths import expand_path
 from kube.base.wire import pem
 from kube.client.errors import (
@@ -39,25 +38,25 @@ from kube.client.kubeconfig.connection import (
 )
 from kube.client.kubeconfig.environment import CURRENT_POD, NO_ADDRESS
 from kube.client.kubeconfig.writer import lock_kubeconfig, write_yaml
-
-if TYPE_CHECKING:
-    from kube.client import documents
-else:
-    documents = LazyModule("kube.client.documents")
+lazy from kube.client import documents
 
 Entries = Mapping[str, Mapping[str, Any]]
 Tree = dict[str, Any]
 
-_PATH_FIELDS_BY_ENTRY_KIND: Final[Mapping[str, tuple[str, ...]]] = {
-    "cluster": ("certificate-authority",),
-    "user": ("client-certificate", "client-key", "tokenFile"),
-    "context": (),
-}
-_ENTRY_TYPES: Final[Mapping[str, type[Struct]]] = {
-    "cluster": ClusterEntry,
-    "user": User,
-    "context": ContextEntry,
-}
+_PATH_FIELDS_BY_ENTRY_KIND: Final[Mapping[str, tuple[str, ...]]] = frozendict(
+    {
+        "cluster": ("certificate-authority",),
+        "user": ("client-certificate", "client-key", "tokenFile"),
+        "context": (),
+    }
+)
+_ENTRY_TYPES: Final[Mapping[str, type[Struct]]] = frozendict(
+    {
+        "cluster": ClusterEntry,
+        "user": User,
+        "context": ContextEntry,
+    }
+)
 
 
 class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts can't be hashed
@@ -85,7 +84,7 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
     def __repr__(self) -> str:
         return f"Kubeconfig(contexts={list(self.contexts)}, current_context={self.current_context!r})"
 
-    def merged_with(self, other: "Kubeconfig") -> "Kubeconfig":
+    def merged_with(self, other: Kubeconfig) -> Kubeconfig:
         """Returns the union with another kubeconfig. If both have an entry with the same name, the entry from
         ``self`` wins as a whole.
         """

@@ -8,6 +8,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
+lazy import yaml
+
 from kube.base.durable_files import make_durable_directory, sync_to_disk
 from kube.base.private_files import (
     is_disk_full_error,
@@ -26,7 +28,6 @@ _RETRY_SECONDS: Final = 0.02
 
 def write_yaml(path: Path, tree: Mapping[str, Any], *, in_place_if_full: bool = False) -> None:
     """Writes the dict as YAML, atomically and readable only by the owner. Raises KubeconfigError."""
-    import yaml  # noqa: PLC0415  # lazy import: PyYAML is slow to import, and rarely needed
 
     class Dumper(yaml.SafeDumper):
         """Quotes strings that another YAML parser could read as a different type."""

@@ -27,7 +27,7 @@ from kube.health.locations import describe_wait
 
 _CELL_COST_MICROSECONDS: Final = 5
 _LISTED_IN_OTHER_AREAS: Final = ("kubelet-", "store-")
-_WORKLOAD_KINDS: Final = {kind.lower(): kind for kind in WORKLOAD_KINDS}
+_WORKLOAD_KINDS: Final = frozendict({kind.lower(): kind for kind in WORKLOAD_KINDS})
 """By the name of their controller, whose failures are judged with the workload that they concern."""
 _RUNS: Final = "it runs, and keeps up with its work"
 

@@ -1,16 +1,14 @@
 """What the health checks need of a ``Cluster``."""
 
 from collections.abc import Callable, Collection, Iterable
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from kube.actors.runtime.system import ActorSystem
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import ClusterConfig
 from kube.cluster.nodes.in_process import ClusterNodes
 from kube.store.kv import Store
-
-if TYPE_CHECKING:
-    from kube.apiserver.testbench.faults import Rule
+lazy from kube.apiserver.testbench.faults import Rule
 
 
 class CheckedCluster(NamedTuple):
@@ -21,4 +19,4 @@ class CheckedCluster(NamedTuple):
     machines: ClusterNodes
     nodes: Collection[str]
     """The nodes whose kubelets run in this process."""
-    list_faults: "Callable[[], Iterable[Rule]]"
+    list_faults: "Callable[[], Iterable[Rule]]"  # noqa: UP037  # keeps the import lazy

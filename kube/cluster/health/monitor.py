@@ -4,13 +4,12 @@ import errno
 from collections.abc import Awaitable, Callable
 from functools import partial
 from importlib import import_module
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kube.actors.runtime.system import ActorSystem
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.base.clock import StallTolerantClock
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
-from kube.base.on_demand import LazyModule
 from kube.base.process.descriptors import describe_shortage
 from kube.base.unpatched import asyncio
 from kube.client.skipped_renewals import SkippedRenewals
@@ -18,12 +17,9 @@ from kube.health.blocked_loop import BlockedLoopReporter
 from kube.health.evidence import Evidence
 from kube.health.ledger import Health, HealthCheck
 from kube.store.kv import Store
-
-if TYPE_CHECKING:
-    from kube.cluster.health import checker
-    from kube.cluster.health.interface import CheckedCluster
-else:
-    checker = LazyModule("kube.cluster.health.checker")
+lazy from kube.cluster.health import checker
+lazy from kube.cluster.health.interface import CheckedCluster
+lazy from kube.dashboard.control_plane.report import ControlPlaneReporter
 
 _STALLS_BEFORE_WATCHING: Final = 2
 """A single stall is usually an import or a debugger, which is no reason to start a thread."""
@@ -48,7 +44,7 @@ class HealthMonitor:
         self._stalls = 0
         self._clock = clock
 
-    def begin(self, cluster: "CheckedCluster") -> None:
+    def begin(self, cluster: CheckedCluster) -> None:
         """Call this when the cluster has started."""
         self._cluster = cluster
         self.evidence.has_started = True
@@ -58,12 +54,12 @@ class HealthMonitor:
         if cluster.config.name is not None:
             self._watch_loop(cluster)
 
-    def _watch_loop(self, cluster: "CheckedCluster") -> None:
+    def _watch_loop(self, cluster: CheckedCluster) -> None:
         if self._watcher is None and self.evidence.is_real_time:
             terminal = cluster.machines.programs.runner.output.terminal if cluster.config.print_logs else None
             self._watcher = BlockedLoopReporter(terminal)
 
-    def _count_stall(self, cluster: "CheckedCluster") -> None:
+    def _count_stall(self, cluster: CheckedCluster) -> None:
         self._stalls += 1
         if self._stalls >= _STALLS_BEFORE_WATCHING:
             self._watch_loop(cluster)
@@ -71,8 +67,6 @@ class HealthMonitor:
     def create_reporter(
         self, system: ActorSystem, store: Store, backend: VerbDispatcher
     ) -> Callable[[], Awaitable[bytes]]:
-        from kube.dashboard.control_plane.report import ControlPlaneReporter  # noqa: PLC0415  # lazy import: few clusters are asked for it
-
         return ControlPlaneReporter(system, store, backend, self).render
 
     def get_store_delay(self) -> float:

@@ -74,7 +74,7 @@ async def _check_local_store(store: LocalStore, entry: HealthEntry, ledger: Ledg
     ledger.can_serve &= running - failed_disks > len(replicas) // 2
 
 
-async def _check_etcd(etcd: "Etcd3Store", entry: HealthEntry, ledger: Ledger) -> None:
+async def _check_etcd(etcd: Etcd3Store, entry: HealthEntry, ledger: Ledger) -> None:
     addresses = etcd.config.endpoints
     members, errors = await asyncio.gather(
         _check_read(etcd, entry),

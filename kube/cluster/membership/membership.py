@@ -5,10 +5,8 @@ In a private store in memory there is nothing to record, and these methods do no
 
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from kube.base.clock import Clock
-from kube.base.on_demand import LazyModule
 from kube.client.typed import TypedClient
 from kube.cluster.config import ClusterConfig
 from kube.cluster.membership.registration import Registration
@@ -17,13 +15,7 @@ from kube.cluster.start import StartupTaskRunner
 from kube.kubelet.config import KubeletConfig
 from kube.store.errors import StoreError
 from kube.store.kv import Store
-
-if TYPE_CHECKING:
-    from kube.cluster.membership import peers, restart, stored_nodes
-else:
-    peers = LazyModule("kube.cluster.membership.peers")
-    restart = LazyModule("kube.cluster.membership.restart")
-    stored_nodes = LazyModule("kube.cluster.membership.stored_nodes")
+lazy from kube.cluster.membership import peers, restart, stored_nodes
 
 
 class Membership:
@@ -80,7 +72,7 @@ class Membership:
 
     def _create_cleanup(
         self, may_write: Callable[[], Awaitable[bool]] | None = None
-    ) -> "restart.RestartCleanup":
+    ) -> restart.RestartCleanup:
         return restart.RestartCleanup(
             self._reader, self._controllers, self._clock.now(), self._steps.report_progress, may_write
         )

@@ -5,7 +5,6 @@ election identity.
 from collections.abc import Collection, Sequence
 from functools import partial
 from socket import gethostname
-from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
@@ -29,9 +28,7 @@ from kube.cluster.ownership.control_planes import (
 )
 from kube.kubelet.config import KubeletConfig
 from kube.store.kv import Store
-
-if TYPE_CHECKING:
-    from kube.cluster.ownership.directory import DirectoryIdentity
+lazy from kube.cluster.ownership.directory import DirectoryIdentity
 
 
 class Registration(Struct, kw_only=True):
@@ -62,7 +59,7 @@ async def register_control_plane_instance(
     clock: Clock,
     rng: SeededRandom,
     *,
-    directory: "DirectoryIdentity | None",
+    directory: DirectoryIdentity | None,
     reader: TypedClient,
 ) -> Registration:
     identity = new_leader_election_identity(rng.fork("identity"))

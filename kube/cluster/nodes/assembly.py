@@ -1,7 +1,6 @@
 """The one place that connects nodes to an API server, wherever they run."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from kube.actors.node.machine import SimulatedNodes
 from kube.actors.runtime.system import ActorSystem
@@ -12,11 +11,9 @@ from kube.client.skipped_renewals import SkippedRenewals
 from kube.client.typed import TypedClient
 from kube.kubelet.programs.records import ProgramRecords
 from kube.kubelet.simulated.node_connection import FaultInjectingNodeTransport
-
-if TYPE_CHECKING:
-    from kube.cri.programs.runner import HostProgramRunner
-    from kube.kubelet.simulated.cluster_script import ClusterScript
-    from kube.kubelet.volumes.provisioned import ProvisionedVolumes
+lazy from kube.cri.programs.runner import HostProgramRunner
+lazy from kube.kubelet.simulated.cluster_script import ClusterScript
+lazy from kube.kubelet.volumes.provisioned import ProvisionedVolumes
 
 
 def assemble_nodes(

@@ -7,7 +7,7 @@ from functools import partial
 from hashlib import sha256
 from itertools import count
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
@@ -43,17 +43,24 @@ from kube.kubelet.programs.records import ProgramRecords
 from kube.kubelet.server.streams import KubeletServer
 from kube.store.errors import StoreError
 from kube.store.kv import Store, WatchBatch, WatchFilter, WatchStream, prefix_end
+lazy from kube.actors.node.cloud import SimulatedCloudProvider
+lazy from kube.actors.node.failures import NodeFailureInjector
+lazy from kube.actors.node.fake_nodes import FakeNodeManager
+lazy from kube.actors.node.kubelet_api import KubeletApi
+lazy from kube.cluster import volume_files
+lazy from kube.cluster.ownership import node_owner
+lazy from kube.cluster.ownership.node_owner import TakeoverWatcher
+lazy from kube.cluster.process_limits import ProcessLimitReporter
+lazy from kube.cluster.programs import ClusterPrograms
+lazy from kube.cri import runtimes
+lazy from kube.cri.programs.capacity import divide_machine
+lazy from kube.cri.programs.rule_syntax import parse_host_images
+lazy from kube.cri.runtimes import RuntimeChoice
+lazy from kube.dns.service import dns_service_ip
 
 if TYPE_CHECKING:
-    from kube.actors.node.cloud import SimulatedCloudProvider
     from kube.actors.node.container_node import ContainerNodeFactory
-    from kube.actors.node.failures import NodeFailureInjector
-    from kube.actors.node.fake_nodes import FakeNodeManager
-    from kube.actors.node.kubelet_api import KubeletApi
-    from kube.cluster.programs import ClusterPrograms
-    from kube.cri.runtimes import RuntimeChoice
 
-T = TypeVar("T", bound=HasMetadata)
 _RECORD_RETRY_SECONDS: Final = 1.0
 _RECORDED_KEY: Final = b"/kube-actors/programs-recorded"
 """Tells a store whose records of programs were deleted on purpose from one of release 0.7.0, which wrote none."""
@@ -125,10 +132,8 @@ class ClusterNodes:
         self.cloud = self._create_simulated_cloud_provider(rng) if config.autoscales else None
 
     @property
-    def programs(self) -> "ClusterPrograms":
+    def programs(self) -> ClusterPrograms:
         if self._programs is None:
-            from kube.cluster.programs import ClusterPrograms  # noqa: PLC0415  # lazy import: most clusters run no host programs
-
             self._programs = ClusterPrograms(self._config, self._system, self._api, self._nodes, self._store)
         return self._programs
 
@@ -144,8 +149,6 @@ class ClusterNodes:
             and config.runtimes() == {RUNTIMES[0]}
             and (config.is_store_shared or config.listen)
         ):
-            from kube.cluster.process_limits import ProcessLimitReporter  # noqa: PLC0415  # lazy import: few clusters need it
-
             create = partial(
                 ProcessLimitReporter,
                 self._api.reader,
@@ -157,8 +160,6 @@ class ClusterNodes:
 
     def watch_for_takeovers(self) -> None:
         if self._config.is_store_shared or self._config.listen:
-            from kube.cluster.ownership.node_owner import TakeoverWatcher  # noqa: PLC0415  # lazy import: no node can join a private cluster
-
             create = partial(
                 TakeoverWatcher, self._api.reader, lambda name: name in self._nodes, self.remove_node
             )
@@ -166,8 +167,6 @@ class ClusterNodes:
 
     async def take_over_joined_nodes(self, names: Collection[str]) -> None:
         """Raises ConfigurationError if ``kube join`` or ``kube kubelet`` runs one of these nodes."""
-        from kube.cluster.ownership import node_owner  # noqa: PLC0415  # lazy import: a new cluster has no such nodes
-
         reader = self._api.reader
         with suppress(ApiError):  # the kubelet reports whatever blocks its Node
             nodes = (
@@ -182,8 +181,6 @@ class ClusterNodes:
             self.programs.recover(self._config.nodes_dir, list(await self._list_with_retry(Pod)))
 
     async def check_volume_files(self, *, has_peers: bool) -> None:
-        from kube.cluster import volume_files  # noqa: PLC0415  # lazy import: only restarts need it
-
         volumes = await self._list_with_retry(PersistentVolume)
         pods = await self._list_with_retry(Pod) if volumes else ()
         own = None
@@ -217,9 +214,7 @@ class ClusterNodes:
                 return
             await self._system.clock.sleep(_RECORD_RETRY_SECONDS)
 
-    def _create_simulated_cloud_provider(self, rng: SeededRandom) -> "SimulatedCloudProvider":
-        from kube.actors.node.cloud import SimulatedCloudProvider  # noqa: PLC0415  # lazy import: few clusters have an autoscaler
-
+    def _create_simulated_cloud_provider(self, rng: SeededRandom) -> SimulatedCloudProvider:
         async def start(config: KubeletConfig) -> None:
             node = self._nodes[config.node_name] = await self.create_node(config, self.shared)
             node.spawn(self._system)
@@ -286,16 +281,12 @@ class ClusterNodes:
         factory.choices |= self._choices
         return await factory.create_node(config, shared, runtime, self._system, is_automatic=is_automatic)
 
-    async def _choose_runtime(self, name: str, *, is_automatic: bool) -> "RuntimeChoice":
-        from kube.cri import runtimes  # noqa: PLC0415  # lazy import: most clusters are simulated
-
+    async def _choose_runtime(self, name: str, *, is_automatic: bool) -> RuntimeChoice:
         if is_automatic:
             return await runtimes.choose_runtime_for_rules(self._config.image_rules, self._config.nodes_dir)
         return await runtimes.choose_runtime(name, self._config.nodes_dir)
 
     def _fit_to_machine(self, config: KubeletConfig) -> KubeletConfig:
-        from kube.cri.programs.capacity import divide_machine  # noqa: PLC0415  # lazy import: few clusters need it
-
         return replace(config, capacity={**divide_machine(len(self.configs) or 1), **config.capacity})
 
     def default_config(self, name: str) -> KubeletConfig:
@@ -371,7 +362,7 @@ class ClusterNodes:
             if pod.spec.node_name not in ("", *self._killed) and not is_mirror_pod(pod):
                 self.shared.resumed.setdefault(pod.spec.node_name, []).append(pod)
 
-    async def _list_with_retry(self, kind: type[T]) -> Iterable[T]:
+    async def _list_with_retry[T: HasMetadata](self, kind: type[T]) -> Iterable[T]:
         return await list_with_retry(TypedClient(self._loopback.admin_transport(KUBELET)), kind)
 
     def find_kubelet(self, name: str) -> kubelets.KubeletStreamingAPI | None:
@@ -396,18 +387,14 @@ class ClusterNodes:
         found = {name: f"it has an injected failure of the kind {kind}" for name, kind in active}
         return found | {name: "it is powered off" for name in self._killed if name not in self._nodes}
 
-    def get_failure_injector(self) -> "NodeFailureInjector":
+    def get_failure_injector(self) -> NodeFailureInjector:
         if self._failures is None:
-            from kube.actors.node.failures import NodeFailureInjector  # noqa: PLC0415  # lazy import: few nodes fail
-
             self._failures = NodeFailureInjector(self._system, self._nodes)
         return self._failures
 
-    def fake_nodes(self) -> "FakeNodeManager":
+    def fake_nodes(self) -> FakeNodeManager:
         """Returns the simulator for user-created Nodes, creating it on first use."""
         if self._fakes is None:
-            from kube.actors.node.fake_nodes import FakeNodeManager  # noqa: PLC0415  # lazy import: few clusters have KWOK nodes
-
             self._fakes = FakeNodeManager(
                 self._system,
                 self._nodes,
@@ -428,12 +415,10 @@ class ClusterNodes:
                     self._nodes[name], simulation.failures, self._rng, self._labels.get(name)
                 )
 
-    def _ensure_container_node_factory(self) -> "ContainerNodeFactory":
+    def _ensure_container_node_factory(self) -> ContainerNodeFactory:
         if self._containers is None:
             from kube.actors.network.network import ClusterNetwork, get_reachable_host_address  # noqa: PLC0415  # lazy import: most clusters are simulated
             from kube.actors.node.container_node import ContainerNodeFactory  # noqa: PLC0415  # lazy import: most clusters are simulated
-            from kube.cri.programs.rule_syntax import parse_host_images  # noqa: PLC0415  # lazy import: most clusters are simulated
-            from kube.dns.service import dns_service_ip  # noqa: PLC0415  # lazy import: most clusters are simulated
 
             config, system = self._config, self._system
             if config.data_dir is not None:
@@ -468,10 +453,8 @@ class ClusterNodes:
             )
         return self._containers
 
-    def _create_kubelet_api(self) -> "KubeletApi":
+    def _create_kubelet_api(self) -> KubeletApi:
         """Creates the kubelet API server for a node with real containers."""
-        from kube.actors.node.kubelet_api import KubeletApi  # noqa: PLC0415  # lazy import: most clusters are simulated
-
         access, shared = self._access(), self.shared
         assert access is not None
         return KubeletApi(shared.client, access[1], self._system.clock, shared.chance.fork("certificates"))

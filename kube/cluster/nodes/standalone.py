@@ -6,7 +6,6 @@ from contextlib import AsyncExitStack, suppress
 from functools import cache, partial
 from ipaddress import ip_address
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -39,9 +38,8 @@ from kube.kubelet.config import KubeletConfig
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
 from kube.sdk.programs.program import enter_shared_process
 from kube.store.wal.disk import DirectoryLockedError, OsDisk
-
-if TYPE_CHECKING:
-    from kube.cri.programs.runner import HostProgramRunner
+lazy from kube.cri.programs.runner import HostProgramRunner
+lazy from kube.kubelet.programs.volumes import open_provisioned_volumes
 
 
 async def start_node(
@@ -166,9 +164,7 @@ async def _refuse_foreign_node(client: TypedClient, plane: ControlPlane, name: s
 
 async def _create_program_runner(
     clock: Clock, transport: HTTPTransport, rules: Sequence[ImageRule], name: str, folder: Path | None
-) -> "HostProgramRunner":
-    from kube.cri.programs.runner import HostProgramRunner  # noqa: PLC0415  # lazy import: few nodes run host programs
-
+) -> HostProgramRunner:
     directories = PodDirectories(None if folder is None else Path.cwd() / folder)
     connection = transport.connection
     runner = HostProgramRunner(
@@ -189,8 +185,6 @@ def _open_volumes(
     system: ActorSystem, transport: HTTPTransport, directories: PodDirectories
 ) -> ProvisionedVolumes:
     """From now on, the files of deleted PersistentVolumes are removed. Raises OSError or ValueError."""
-    from kube.kubelet.programs.volumes import open_provisioned_volumes  # noqa: PLC0415  # lazy import: few nodes run host programs
-
     if directories.kept is None:
         raise ValueError(
             "the cluster would keep the PersistentVolume, but its files would be lost when this node stops: "

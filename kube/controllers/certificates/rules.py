@@ -83,10 +83,12 @@ def validate_client_csr(_: CertificateRequest, usages: Sequence[str]) -> str:
     return "" if "client auth" in usages else "missing required usage for client certificate: client auth"
 
 
-SIGNERS: Final[Mapping[str, Callable[[CertificateRequest, Sequence[str]], str]]] = {
-    CLIENT: validate_client_csr,
-    KUBELET_CLIENT: validate_kubelet_client_csr,
-    KUBELET_SERVING: validate_kubelet_serving_csr,
-    LEGACY: lambda *_: "",
-}
+SIGNERS: Final[Mapping[str, Callable[[CertificateRequest, Sequence[str]], str]]] = frozendict(
+    {
+        CLIENT: validate_client_csr,
+        KUBELET_CLIENT: validate_kubelet_client_csr,
+        KUBELET_SERVING: validate_kubelet_serving_csr,
+        LEGACY: lambda *_: "",
+    }
+)
 """Maps each signer name to a function that returns the reason to reject a request."""

@@ -18,4 +18,6 @@ def resource_claim_keys(pod: Pod) -> Iterable[str]:
     return {f"{pod.metadata.namespace}/{name}" for name in names if name}
 
 
-INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {BY_DEVICE_CLAIM: resource_claim_keys}
+INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = frozendict(
+    {BY_DEVICE_CLAIM: resource_claim_keys}
+)

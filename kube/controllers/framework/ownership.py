@@ -5,7 +5,7 @@ pkg/controller/controller_ref_manager.go.
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec import Struct, to_builtins
 
@@ -24,9 +24,6 @@ _MAX_SCANNED_ORPHANS: Final = 32
 """If a namespace has more orphans, they are looked up by their labels."""
 
 
-T = TypeVar("T", bound=HasMetadata)
-
-
 def _index_by_controller_uid(obj: HasMetadata) -> tuple[str, ...]:
     # `controller_of` is inlined for speed, because this function runs several times for every pod change.
     for owner in obj.metadata.owner_references:
@@ -42,10 +39,12 @@ def _index_orphan_by_namespace(obj: HasMetadata) -> tuple[str, ...]:
     return (obj.metadata.namespace,)
 
 
-INDEXES: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = {
-    BY_CONTROLLER: _index_by_controller_uid,
-    ORPHANS: _index_orphan_by_namespace,
-}
+INDEXES: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = frozendict(
+    {
+        BY_CONTROLLER: _index_by_controller_uid,
+        ORPHANS: _index_orphan_by_namespace,
+    }
+)
 """The ``controller`` index finds objects by the UID of their controller. The ``orphans`` index finds
 ownerless objects by namespace.
 """
@@ -135,7 +134,7 @@ class ControllerRefManager(Struct, frozen=True):
     gather: Gather
     finalizers: tuple[str, ...] = ()
 
-    async def claim(
+    async def claim[T: HasMetadata](
         self,
         owner: Any,
         selector: Selector,
@@ -185,7 +184,7 @@ class ControllerRefManager(Struct, frozen=True):
                 f"{metadata.namespace}/{metadata.name} has just been deleted at {fresh.metadata.deletion_timestamp}"
             )
 
-    async def _patch_objects_concurrently(
+    async def _patch_objects_concurrently[T: HasMetadata](
         self, kind: type[T], patches: Sequence[tuple[T, dict[str, Any]]]
     ) -> list[T]:
         patch_one = partial(self.client.patch, kind, type="strategic")

@@ -12,7 +12,7 @@ from kube.api.helpers.pods import deletion_cost, is_pod_active, is_pod_ready, po
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.time import Time, to_seconds
 
-_PHASES: Final = {"Pending": 0, "Unknown": 1, "Running": 2}
+_PHASES: Final = frozendict({"Pending": 0, "Unknown": 1, "Running": 2})
 
 Rank = tuple[bool, int, bool, int, int, int, int, int, str]
 

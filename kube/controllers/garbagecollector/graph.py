@@ -58,12 +58,12 @@ class GraphNode(Struct, eq=False, kw_only=True):
     owners: tuple[OwnerReference, ...] = ()
     owners_by_uid: list[OwnerReference] | None = None
     """The owner references sorted by UID, built lazily for objects with many owners."""
-    dependents: dict[str, "GraphNode"] = field(default_factory=dict)
+    dependents: dict[str, GraphNode] = field(default_factory=dict)
     being_deleted: bool = False
     deleting_dependents: bool = False
     orphaning: bool = False
 
-    def blocks_deletion_of(self, owner: "GraphNode") -> bool:
+    def blocks_deletion_of(self, owner: GraphNode) -> bool:
         """Returns whether this dependent must be deleted before the owner."""
         return any(each.block_owner_deletion for each in self.references_to(owner.identity.uid))
 
@@ -163,7 +163,7 @@ class OwnershipGraph:
             blank = self.nodes[uid] = GraphNode(identity=node.identity, virtual=True)
             blank.dependents = node.dependents
 
-    def differences(self, other: "OwnershipGraph") -> Iterator[str]:
+    def differences(self, other: OwnershipGraph) -> Iterator[str]:
         """Yields a description of each object on which the two graphs differ, ignoring virtual nodes."""
         mine, others = self.to_comparable_dict(), other.to_comparable_dict()
         for uid in sorted(mine.keys() | others.keys()):

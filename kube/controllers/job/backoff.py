@@ -67,7 +67,7 @@ class BackoffRecord(Struct, frozen=True):
     failures: int = 0
     last: float = 0.0
 
-    def with_finished_pods(self, succeeded: Sequence[Pod], failed: Sequence[Pod]) -> "BackoffRecord":
+    def with_finished_pods(self, succeeded: Sequence[Pod], failed: Sequence[Pod]) -> BackoffRecord:
         ends = sorted(map(pod_finish_time, failed))
         if not succeeded:
             return BackoffRecord(self.failures + len(ends), ends[-1]) if ends else self

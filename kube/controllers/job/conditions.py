@@ -12,7 +12,7 @@ FAILURE_TARGET: Final = "FailureTarget"
 COMPLETE: Final = "Complete"
 FAILED: Final = "Failed"
 
-FINAL_CONDITION_BY_INTERIM: Final = {SUCCESS_CRITERIA_MET: COMPLETE, FAILURE_TARGET: FAILED}
+FINAL_CONDITION_BY_INTERIM: Final = frozendict({SUCCESS_CRITERIA_MET: COMPLETE, FAILURE_TARGET: FAILED})
 """Maps each interim Job condition to its final condition. The final one is added once all pods have
 terminated and been counted.
 """

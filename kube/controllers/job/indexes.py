@@ -1,7 +1,5 @@
 """Completion indexes of Indexed Jobs (pkg/controller/job/indexed_job_utils.go and KEP-2214)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final

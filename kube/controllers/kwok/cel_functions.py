@@ -16,10 +16,12 @@ from kube.cel.functions import Overload
 from kube.cel.types import DOUBLE, DYN, INT, STRING, TIMESTAMP, UINT, Type
 from kube.cel.values import MapWithDefaultValue, Timestamp
 
-_OPERATORS: Final[Mapping[str, Callable[[float, float], float]]] = {
-    "_*_": lambda left, right: left * right,
-    "_/_": arithmetic.divide_double,
-}
+_OPERATORS: Final[Mapping[str, Callable[[float, float], float]]] = frozendict(
+    {
+        "_*_": lambda left, right: left * right,
+        "_/_": arithmetic.divide_double,
+    }
+)
 """The CEL operators that also accept a resource quantity and an integer as operands."""
 
 

@@ -53,17 +53,19 @@ _RELOAD_USAGES_KEY_PREFIX: Final = "usages "
 """The prefix of the work queue keys that reload all ResourceUsages or ClusterResourceUsages."""
 _UNSUPPORTED_KEY_PREFIX: Final = "unused "
 """A work queue key with this prefix names an unsupported KWOK object. Processing the key warns about the object."""
-_ALTERNATIVES: Final = {
-    "logs": "annotate the pods with sim.kube-actors.dev/logs",
-    "clusterlogs": "annotate the pods with sim.kube-actors.dev/logs",
-    "attaches": "annotate the pods with sim.kube-actors.dev/logs",
-    "clusterattaches": "annotate the pods with sim.kube-actors.dev/logs",
-    "execs": "annotate the pods with sim.kube-actors.dev/exec",
-    "clusterexecs": "annotate the pods with sim.kube-actors.dev/exec",
-    "portforwards": "start the cluster with --program IMAGE=HOST:PORT",
-    "clusterportforwards": "start the cluster with --program IMAGE=HOST:PORT",
-    "metrics": "nodes always serve /metrics/resource and /metrics/cadvisor",
-}
+_ALTERNATIVES: Final = frozendict(
+    {
+        "logs": "annotate the pods with sim.kube-actors.dev/logs",
+        "clusterlogs": "annotate the pods with sim.kube-actors.dev/logs",
+        "attaches": "annotate the pods with sim.kube-actors.dev/logs",
+        "clusterattaches": "annotate the pods with sim.kube-actors.dev/logs",
+        "execs": "annotate the pods with sim.kube-actors.dev/exec",
+        "clusterexecs": "annotate the pods with sim.kube-actors.dev/exec",
+        "portforwards": "start the cluster with --program IMAGE=HOST:PORT",
+        "clusterportforwards": "start the cluster with --program IMAGE=HOST:PORT",
+        "metrics": "nodes always serve /metrics/resource and /metrics/cadvisor",
+    }
+)
 """The suggested alternative for each unsupported KWOK resource, by plural name."""
 _RENEW_LEASE_KEY_PREFIX: Final = "lease "
 """The prefix of the work queue keys that renew a node's Lease."""

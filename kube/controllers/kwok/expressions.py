@@ -5,22 +5,17 @@ All jq expressions for one kind are combined into a single program, so that each
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy import jq
 
 from kube.base.cache import memoize
 from kube.base.chance import SeededRandom
 from kube.base.extras import build_pip_install_command
-from kube.base.on_demand import LazyModule
 from kube.cel.environment import CelEnvironment
 from kube.cel.errors import CompileError
 from kube.cel.types import DYN
 from kube.controllers.kwok.cel_functions import build_cel_functions, convert_quantities
-
-if TYPE_CHECKING:
-    import jq
-
-else:
-    jq = LazyModule("jq")
 
 
 class StageExpressionError(ValueError):

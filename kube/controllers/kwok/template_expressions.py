@@ -202,7 +202,7 @@ class ExpressionParser:
         return _compile_field_access(value, keys) if keys else value
 
 
-_CONSTANTS: Final = {"true": True, "false": False, "nil": None}
+_CONSTANTS: Final = frozendict({"true": True, "false": False, "nil": None})
 
 
 def _parse_constant(kind: str, text: str) -> Any:

@@ -20,7 +20,7 @@ def _index_by_node_name(pod: Pod) -> Iterable[str]:
     return (name,) if name else ()
 
 
-INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {BY_NODE: _index_by_node_name}
+INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = frozendict({BY_NODE: _index_by_node_name})
 
 
 async def patch_pod_status(

@@ -16,19 +16,21 @@ from kube.client.typed import TypedClient
 
 ATTEMPTS: Final = 5
 
-TAINT_KEY_BY_CONDITION: Final[Mapping[tuple[str, str], str]] = {
-    (nodes.NODE_READY, "False"): taints.NOT_READY,
-    (nodes.NODE_READY, "Unknown"): taints.UNREACHABLE,
-    (nodes.MEMORY_PRESSURE, "True"): taints.MEMORY_PRESSURE,
-    (nodes.DISK_PRESSURE, "True"): taints.DISK_PRESSURE,
-    (nodes.NETWORK_UNAVAILABLE, "True"): taints.NETWORK_UNAVAILABLE,
-    (nodes.PID_PRESSURE, "True"): taints.PID_PRESSURE,
-}
+TAINT_KEY_BY_CONDITION: Final[Mapping[tuple[str, str], str]] = frozendict(
+    {
+        (nodes.NODE_READY, "False"): taints.NOT_READY,
+        (nodes.NODE_READY, "Unknown"): taints.UNREACHABLE,
+        (nodes.MEMORY_PRESSURE, "True"): taints.MEMORY_PRESSURE,
+        (nodes.DISK_PRESSURE, "True"): taints.DISK_PRESSURE,
+        (nodes.NETWORK_UNAVAILABLE, "True"): taints.NETWORK_UNAVAILABLE,
+        (nodes.PID_PRESSURE, "True"): taints.PID_PRESSURE,
+    }
+)
 """Maps a condition's type and status to a taint key."""
 
 MANAGED: Final = (*TAINT_KEY_BY_CONDITION.values(), taints.UNSCHEDULABLE)
 
-NO_EXECUTE: Final[Mapping[str, str]] = {"False": taints.NOT_READY, "Unknown": taints.UNREACHABLE}
+NO_EXECUTE: Final[Mapping[str, str]] = frozendict({"False": taints.NOT_READY, "Unknown": taints.UNREACHABLE})
 """Maps the status of the Ready condition to a NoExecute taint key."""
 
 Changes = tuple[tuple[Taint, ...], tuple[Taint, ...]]

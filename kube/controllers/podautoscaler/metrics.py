@@ -1,7 +1,5 @@
 """Reads pod resource usage from the metrics.k8s.io extension API."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

@@ -10,13 +10,15 @@ from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim
 from kube.base.metrics import Metrics
 from kube.client.cache.lister import Lister
 
-_PLUGINS: Final = {
-    "host_path": "kubernetes.io/host-path",
-    "local": "kubernetes.io/local-volume",
-    "nfs": "kubernetes.io/nfs",
-    "iscsi": "kubernetes.io/iscsi",
-    "fc": "kubernetes.io/fc",
-}
+_PLUGINS: Final = frozendict(
+    {
+        "host_path": "kubernetes.io/host-path",
+        "local": "kubernetes.io/local-volume",
+        "nfs": "kubernetes.io/nfs",
+        "iscsi": "kubernetes.io/iscsi",
+        "fc": "kubernetes.io/fc",
+    }
+)
 """The plugin name for each non-CSI volume source."""
 
 

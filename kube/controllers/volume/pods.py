@@ -12,7 +12,7 @@ from kube.client.keys import meta_namespace_key
 BY_CLAIM: Final = "claim"
 
 
-INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {BY_CLAIM: pod_pvc_keys}
+INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = frozendict({BY_CLAIM: pod_pvc_keys})
 
 
 def is_pod_terminated(pod: Pod) -> bool:

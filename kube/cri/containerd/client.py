@@ -57,7 +57,7 @@ class ContainerdClient:
         """
         self._channel = grpc.aio.insecure_channel(endpoint, _OPTIONS)
 
-    def _get_channel(self) -> "grpc.aio.Channel":
+    def _get_channel(self) -> grpc.aio.Channel:
         """Returns the gRPC channel. Raises CRICallError if `open` has not been called."""
         if self._channel is None:
             raise CRICallError("Unavailable", "the runtime has not been started")

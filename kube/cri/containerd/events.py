@@ -17,12 +17,14 @@ POD_UID: Final = "io.kubernetes.pod.uid"
 """The label with which the kubelet marks the containers of a pod."""
 RELIST_SECONDS: Final = 1.0
 
-_EVENT_TYPE_BY_STATE: Final = {
-    ContainerState.CREATED: ContainerEventType.CREATED,
-    ContainerState.RUNNING: ContainerEventType.STARTED,
-    ContainerState.EXITED: ContainerEventType.STOPPED,
-    ContainerState.UNKNOWN: ContainerEventType.STOPPED,
-}
+_EVENT_TYPE_BY_STATE: Final = frozendict(
+    {
+        ContainerState.CREATED: ContainerEventType.CREATED,
+        ContainerState.RUNNING: ContainerEventType.STARTED,
+        ContainerState.EXITED: ContainerEventType.STOPPED,
+        ContainerState.UNKNOWN: ContainerEventType.STOPPED,
+    }
+)
 Known = dict[str, tuple[str, ContainerEventType]]
 """Maps the ID of each existing container to its pod's UID and its last event type."""
 

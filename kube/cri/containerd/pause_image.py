@@ -14,7 +14,7 @@ from typing import Any, Final
 
 PAUSE: Final = "localhost/pause:1"
 _ELF_HEADER_SCAN_BYTES: Final = 2048
-_ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
+_ARCHITECTURES: Final = frozendict({"x86_64": "amd64", "aarch64": "arm64"})
 
 
 def has_static_busybox() -> bool:

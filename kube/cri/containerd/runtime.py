@@ -50,10 +50,12 @@ POD_NAME: Final = "io.kubernetes.pod.name"
 POD_NAMESPACE: Final = "io.kubernetes.pod.namespace"
 CONTAINER_NAME: Final = "io.kubernetes.container.name"
 
-_NOT_READY_MESSAGES: Final = {
-    "RuntimeReady": "container runtime not ready",
-    "NetworkReady": "container runtime network not ready",
-}
+_NOT_READY_MESSAGES: Final = frozendict(
+    {
+        "RuntimeReady": "container runtime not ready",
+        "NetworkReady": "container runtime network not ready",
+    }
+)
 
 
 class CRIRuntime:

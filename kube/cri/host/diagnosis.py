@@ -6,7 +6,7 @@ from typing import Final
 from kube.cri.host.finding import HostCheckResult, UnsupportedHostError, with_sudo
 from kube.cri.host.user_namespace import diagnose_userns_error
 
-_CAPABILITY_BITS: Final = {"CAP_SYS_ADMIN": 21, "CAP_NET_ADMIN": 12, "CAP_NET_BIND_SERVICE": 10}
+_CAPABILITY_BITS: Final = frozendict({"CAP_SYS_ADMIN": 21, "CAP_NET_ADMIN": 12, "CAP_NET_BIND_SERVICE": 10})
 _UNSUPPORTED_UPPERDIR_FS_TYPES: Final = ("overlay", "nfs", "cifs", "9p", "virtiofs", "fuse", "ecryptfs")
 """Prefixes of the file system types that overlayfs can't use for a writable layer."""
 _TMPFS_MOUNT_POINT: Final = "/mnt/kube"

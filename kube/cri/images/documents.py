@@ -23,23 +23,29 @@ DOCUMENT_MAX: Final = 4 * 1024 * 1024
 """The maximum size in bytes of an image's JSON document, such as a manifest, which is read into memory."""
 
 _DIGEST: Final = re.compile("sha256:[a-f0-9]{64}|sha512:[a-f0-9]{128}")
-_ARCHITECTURES: Final = {
-    "x86_64": "amd64",
-    "x86-64": "amd64",
-    "aarch64": "arm64",
-    "armv7l": "arm",
-    "armv6l": "arm",
-    "i386": "386",
-    "i686": "386",
-    "loongarch64": "loong64",
-}
-_COMPATIBLE_PLATFORMS: Final = {
-    "amd64": (("amd64", ""), ("386", "")),
-    "arm64": (("arm64", ""), ("arm", "v8"), ("arm", "v7"), ("arm", "v6"), ("arm", "v5")),
-    "arm": (("arm", "v7"), ("arm", "v6"), ("arm", "v5")),
-}
+_ARCHITECTURES: Final = frozendict(
+    {
+        "x86_64": "amd64",
+        "x86-64": "amd64",
+        "aarch64": "arm64",
+        "armv7l": "arm",
+        "armv6l": "arm",
+        "i386": "386",
+        "i686": "386",
+        "loongarch64": "loong64",
+    }
+)
+_COMPATIBLE_PLATFORMS: Final = frozendict(
+    {
+        "amd64": (("amd64", ""), ("386", "")),
+        "arm64": (("arm64", ""), ("arm", "v8"), ("arm", "v7"), ("arm", "v6"), ("arm", "v5")),
+        "arm": (("arm", "v7"), ("arm", "v6"), ("arm", "v5")),
+    }
+)
 """Maps each host architecture to the (architecture, variant) pairs that it can run, in order of preference."""
-_VARIANTS: Final = {("arm64", "v8"): "", ("arm64", "8"): "", ("amd64", "v1"): "", ("arm", ""): "v7"}
+_VARIANTS: Final = frozendict(
+    {("arm64", "v8"): "", ("arm64", "8"): "", ("amd64", "v1"): "", ("arm", ""): "v7"}
+)
 
 
 class ImageError(Exception):

@@ -60,7 +60,7 @@ async def download(
 
 
 async def _stream_to_file(
-    repository: Repository, descriptor: Descriptor, file: "_PartialLayerDownload", received: Received
+    repository: Repository, descriptor: Descriptor, file: _PartialLayerDownload, received: Received
 ) -> None:
     batch = bytearray()
     try:

@@ -3,8 +3,6 @@
 Follows pkg/credentialprovider (keyring.go, config.go).
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterable
 from fnmatch import fnmatchcase

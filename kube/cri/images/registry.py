@@ -6,7 +6,6 @@ Error messages match containerd's (core/remotes/docker).
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager
 from functools import partial
-from typing import TypeVar
 
 import aiohttp
 from yarl import URL
@@ -27,8 +26,6 @@ from kube.cri.images.endpoint import RegistryRepositoryEndpoint
 from kube.cri.images.requests import NetworkError, RegistryHTTPClient, get_url_origin
 from kube.cri.interface import AuthConfig
 from kube.cri.registries import RegistrySettings
-
-T = TypeVar("T")
 
 
 class Repository:
@@ -67,7 +64,7 @@ class Repository:
             # A server may ignore the range, and then it sends everything.
             yield _iter_chunks_from_offset(response, 0 if response.status == 206 else offset)
 
-    async def _try_mirrors_then_registry(
+    async def _try_mirrors_then_registry[T](
         self, ask: Callable[[RegistryRepositoryEndpoint], Awaitable[T]]
     ) -> T:
         """Tries each mirror and then the registry, and returns the first success. If all fail, raises the

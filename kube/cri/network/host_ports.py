@@ -15,7 +15,7 @@ NAME: Final = "inet kube-host-ports"
 ENABLE_ROUTE_LOCALNET: Final = "echo 1 > /proc/sys/net/ipv4/conf/all/route_localnet"
 """A shell command to run after the table is first created."""
 
-_ADDRESS_TYPE_BY_FAMILY: Final = {"ip": "ipv4_addr", "ip6": "ipv6_addr"}
+_ADDRESS_TYPE_BY_FAMILY: Final = frozendict({"ip": "ipv4_addr", "ip6": "ipv6_addr"})
 _DNAT_RULES: Final = tuple(
     rule
     for family in _ADDRESS_TYPE_BY_FAMILY
@@ -47,15 +47,17 @@ _CHAINS: Final = {
         "type filter hook input priority 0;",
     ),
 }
-_SETS: Final = {
-    name: type_
-    for family, address in _ADDRESS_TYPE_BY_FAMILY.items()
-    for name, type_ in (
-        (f"one-address-{family}", f"{address} . inet_proto . inet_service : {address} . inet_service"),
-        (f"any-address-{family}", f"inet_proto . inet_service : {address} . inet_service"),
-        (f"itself-{family}", f"{address} . {address}"),
-    )
-}
+_SETS: Final = frozendict(
+    {
+        name: type_
+        for family, address in _ADDRESS_TYPE_BY_FAMILY.items()
+        for name, type_ in (
+            (f"one-address-{family}", f"{address} . inet_proto . inet_service : {address} . inet_service"),
+            (f"any-address-{family}", f"inet_proto . inet_service : {address} . inet_service"),
+            (f"itself-{family}", f"{address} . {address}"),
+        )
+    }
+)
 TABLE_WITHOUT_HOST_PORTS: Final = Table({name: NftablesSet(type_) for name, type_ in _SETS.items()}, _CHAINS)
 
 

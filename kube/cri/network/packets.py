@@ -8,8 +8,8 @@ from typing import Final, NamedTuple
 UDP: Final = 17
 ICMP: Final = 1
 ICMP6: Final = 58
-ECHO_REQUEST_TYPES: Final = {ICMP: 8, ICMP6: 128}
-ECHO_REPLY_TYPES: Final = {ICMP: 0, ICMP6: 129}
+ECHO_REQUEST_TYPES: Final = frozendict({ICMP: 8, ICMP6: 128})
+ECHO_REPLY_TYPES: Final = frozendict({ICMP: 0, ICMP6: 129})
 """The ICMP type of an echo reply, for each protocol."""
 _IPV4_FRAGMENT_MASK: Final = 0x3FFF
 _HOP_LIMIT: Final = 64

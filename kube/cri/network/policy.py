@@ -31,10 +31,12 @@ from kube.cri.network.policy_rules import (
 Key = tuple[str, str]
 """An object's namespace and name."""
 
-_FIELD_AND_PRIORITY_BY_DIRECTION: Final[Mapping[Direction, tuple[str, int]]] = {
-    "egress": ("saddr", -1),
-    "ingress": ("daddr", 0),
-}
+_FIELD_AND_PRIORITY_BY_DIRECTION: Final[Mapping[Direction, tuple[str, int]]] = frozendict(
+    {
+        "egress": ("saddr", -1),
+        "ingress": ("daddr", 0),
+    }
+)
 """Maps each direction to (packet field with the local pod's IP, nftables chain priority)."""
 _MAX_CHAIN_NAME_LENGTH: Final = 200
 """The maximum length of a generated chain name, which is safely below the nftables limit of 255 characters."""

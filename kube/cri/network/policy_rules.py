@@ -21,7 +21,7 @@ Direction = Literal["ingress", "egress"]
 Family = Literal["ip", "ip6"]
 """An IP family as nftables names it: ``ip`` for IPv4 and ``ip6`` for IPv6."""
 
-ADDRESS_TYPES: Final[Mapping[Family, str]] = {"ip": "ipv4_addr", "ip6": "ipv6_addr"}
+ADDRESS_TYPES: Final[Mapping[Family, str]] = frozendict({"ip": "ipv4_addr", "ip6": "ipv6_addr"})
 _EVERY_NAMESPACE: Final = Selector()
 _MAX_PORT: Final = 65535
 

@@ -41,9 +41,9 @@ _TUNNEL_ROUTE_METRIC: Final = 2000
 """The metric of VXLAN tunnel routes."""
 _MTU: Final = 1500
 """The MTU of pod and node links."""
-_VXLAN_OVERHEAD_BYTES: Final = {4: 50, 6: 70}
+_VXLAN_OVERHEAD_BYTES: Final = frozendict({4: 50, 6: 70})
 """The VXLAN overhead in bytes for each IP version of the underlying network."""
-_PATH_MTU: Final = {4: (socket.IPPROTO_IP, 14), 6: (socket.IPPROTO_IPV6, 24)}
+_PATH_MTU: Final = frozendict({4: (socket.IPPROTO_IP, 14), 6: (socket.IPPROTO_IPV6, 24)})
 """The Linux socket option that returns a connected socket's path MTU, for each IP version."""
 
 

@@ -16,7 +16,7 @@ _SKIPPED_DEV_ENTRIES: Final = frozenset(
     {"pts", "shm", "fd", "mqueue", "console", ".lxc", ".lxd-mounts", ".udev"}
 )
 """Entries of /dev that are not passed through, because each container has its own."""
-_DEVICE_TYPE_BY_FILE_TYPE: Final = {stat.S_IFCHR: "c", stat.S_IFBLK: "b", stat.S_IFIFO: "p"}
+_DEVICE_TYPE_BY_FILE_TYPE: Final = frozendict({stat.S_IFCHR: "c", stat.S_IFBLK: "b", stat.S_IFIFO: "p"})
 
 
 def container_devices(config: ContainerConfig) -> tuple[tuple[dict[str, Any], str], ...]:

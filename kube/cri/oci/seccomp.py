@@ -49,37 +49,41 @@ _ALWAYS_ALLOWED_SYSCALLS: Final = """
     vmsplice wait4 waitid waitpid write writev
 """
 
-_SECCOMP_BY_ARCHITECTURE: Final = {
-    "x86_64": (("X86_64", "X86", "X32"), "arch_prctl modify_ldt"),
-    "aarch64": (
-        ("ARM", "AARCH64"),
-        "arm_fadvise64_64 arm_sync_file_range sync_file_range2 breakpoint cacheflush set_tls",
-    ),
-    "ppc64le": ((), "sync_file_range2 swapcontext"),
-    "s390x": (("S390", "S390X"), "s390_pci_mmio_read s390_pci_mmio_write s390_runtime_instr"),
-    "riscv64": (("RISCV64",), "riscv_flush_icache riscv_hwprobe"),
-}
+_SECCOMP_BY_ARCHITECTURE: Final = frozendict(
+    {
+        "x86_64": (("X86_64", "X86", "X32"), "arch_prctl modify_ldt"),
+        "aarch64": (
+            ("ARM", "AARCH64"),
+            "arm_fadvise64_64 arm_sync_file_range sync_file_range2 breakpoint cacheflush set_tls",
+        ),
+        "ppc64le": ((), "sync_file_range2 swapcontext"),
+        "s390x": (("S390", "S390X"), "s390_pci_mmio_read s390_pci_mmio_write s390_runtime_instr"),
+        "riscv64": (("RISCV64",), "riscv_flush_icache riscv_hwprobe"),
+    }
+)
 """Maps each ``uname -m`` value to its seccomp architectures and its architecture-specific system calls."""
 
-_SYSCALLS_BY_CAPABILITY: Final = {
-    "CAP_BPF": "bpf",
-    "CAP_DAC_READ_SEARCH": "open_by_handle_at",
-    "CAP_PERFMON": "perf_event_open",
-    "CAP_SYS_ADMIN": """
+_SYSCALLS_BY_CAPABILITY: Final = frozendict(
+    {
+        "CAP_BPF": "bpf",
+        "CAP_DAC_READ_SEARCH": "open_by_handle_at",
+        "CAP_PERFMON": "perf_event_open",
+        "CAP_SYS_ADMIN": """
         bpf clone clone3 fanotify_init fsconfig fsmount fsopen fspick lookup_dcookie mount mount_setattr move_mount
         open_tree perf_event_open quotactl quotactl_fd setdomainname sethostname setns syslog umount umount2 unshare
     """,
-    "CAP_SYS_BOOT": "reboot",
-    "CAP_SYS_CHROOT": "chroot",
-    "CAP_SYS_MODULE": "delete_module init_module finit_module",
-    "CAP_SYS_NICE": "get_mempolicy mbind set_mempolicy set_mempolicy_home_node",
-    "CAP_SYS_PACCT": "acct",
-    "CAP_SYS_PTRACE": "kcmp pidfd_getfd process_madvise",
-    "CAP_SYS_RAWIO": "iopl ioperm",
-    "CAP_SYS_TIME": "settimeofday stime clock_settime clock_settime64",
-    "CAP_SYS_TTY_CONFIG": "vhangup",
-    "CAP_SYSLOG": "syslog",
-}
+        "CAP_SYS_BOOT": "reboot",
+        "CAP_SYS_CHROOT": "chroot",
+        "CAP_SYS_MODULE": "delete_module init_module finit_module",
+        "CAP_SYS_NICE": "get_mempolicy mbind set_mempolicy set_mempolicy_home_node",
+        "CAP_SYS_PACCT": "acct",
+        "CAP_SYS_PTRACE": "kcmp pidfd_getfd process_madvise",
+        "CAP_SYS_RAWIO": "iopl ioperm",
+        "CAP_SYS_TIME": "settimeofday stime clock_settime clock_settime64",
+        "CAP_SYS_TTY_CONFIG": "vhangup",
+        "CAP_SYSLOG": "syslog",
+    }
+)
 
 _PERSONALITIES: Final = (0x0, 0x8, 0x20000, 0x20008, 0xFFFFFFFF)
 _AF_ALG: Final = 38

@@ -10,7 +10,7 @@ from kube.apimachinery.quantity import NANO
 from kube.base.process.machine_size import get_machine_cpus, get_machine_memory
 from kube.cri.programs.output import ProgramOutput
 
-_UNITS: Final = {"memory": (1 << 30, "GiB of memory"), "cpu": (1, "CPUs")}
+_UNITS: Final = frozendict({"memory": (1 << 30, "GiB of memory"), "cpu": (1, "CPUs")})
 
 
 def divide_machine(nodes: int) -> dict[str, str]:

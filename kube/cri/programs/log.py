@@ -119,7 +119,7 @@ class HostProgramContainerLog:
         self.on_line = lambda _: None
         self._changed.set()
 
-    def open(self) -> "LogReader":
+    def open(self) -> LogReader:
         """The caller must close the reader. The first one indexes the files of an earlier process."""
         if self.files is not None and self._is_complete and not self._start and not self._lines:
             self.files.load_index()

@@ -17,26 +17,28 @@ _WORD_PATTERN: Final = re.compile(r"""[^\s,;="']+|[;\n]""")
 _COMMAND_SEPARATORS: Final = (";", "\n", "&", "&&", "|", "||")
 _HOST_LABELS: Final = ("HOST", "HOSTNAME", "SERVER", "ADDR", "ADDRESS")
 """A bare name is a host only after one of these, because it may also be that of a user or a database."""
-_DEFAULT_PORTS: Final = {
-    "amqp": 5672,
-    "amqps": 5671,
-    "http": 80,
-    "https": 443,
-    "mariadb": 3306,
-    "memcached": 11211,
-    "mongodb": 27017,
-    "mqtt": 1883,
-    "mysql": 3306,
-    "nats": 4222,
-    "postgres": 5432,
-    "postgresql": 5432,
-    "pyamqp": 5672,
-    "redis": 6379,
-    "rediss": 6379,
-    "smtp": 25,
-    "ws": 80,
-    "wss": 443,
-}
+_DEFAULT_PORTS: Final = frozendict(
+    {
+        "amqp": 5672,
+        "amqps": 5671,
+        "http": 80,
+        "https": 443,
+        "mariadb": 3306,
+        "memcached": 11211,
+        "mongodb": 27017,
+        "mqtt": 1883,
+        "mysql": 3306,
+        "nats": 4222,
+        "postgres": 5432,
+        "postgresql": 5432,
+        "pyamqp": 5672,
+        "redis": 6379,
+        "rediss": 6379,
+        "smtp": 25,
+        "ws": 80,
+        "wss": 443,
+    }
+)
 
 
 def _refuse_link(*_: object) -> NoReturn:

@@ -81,7 +81,7 @@ class HostProgramRunner:
     def find_image_rule(self, image: str) -> ImageRule | None:
         return find_image_rule(self.rules, image)
 
-    def get_tasks(self) -> "dict[str, asyncio.Task[object]]":
+    def get_tasks(self) -> dict[str, asyncio.Task[object]]:
         """Returns the task of each running container, by ``namespace/pod/container``."""
         return {each.get_name().partition("/")[2]: each for each in self._tasks.running()}
 

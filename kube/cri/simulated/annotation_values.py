@@ -21,8 +21,10 @@ Span = tuple[float, float]
 _EXIT_CODE_PATTERN: Final = re.compile(r"[0-9]{1,3}")
 _COUNT_PATTERN: Final = re.compile(r"[0-9]{1,18}")
 _SIGNAL_NAMES: Final = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM"
-_SIGNALS: Final = {name: number for number, name in enumerate(_SIGNAL_NAMES.split(), 1)}
-_BOOLEAN_WORDS: Final = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
+_SIGNALS: Final = frozendict({name: number for number, name in enumerate(_SIGNAL_NAMES.split(), 1)})
+_BOOLEAN_WORDS: Final = frozendict(
+    {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
+)
 
 
 @memoize(1024)

@@ -49,34 +49,36 @@ STOP_EXIT_CODE: Final = 143
 """The exit code of a process without a handler for SIGTERM: 128 + 15."""
 
 
-KEYS: Final[Mapping[str, tuple[str, AnnotationValueType]]] = {
-    "start-delay": ("start_delay", DURATION),
-    "run-time": ("run_time", DURATION),
-    "exit-code": ("exit_code", EXIT_CODE),
-    "stop-delay": ("stop_delay", DURATION),
-    "stop-exit-code": ("stop_exit_code", EXIT_CODE),
-    "readiness-delay": ("ready_after", DURATION),
-    "liveness-fail-after": ("live_until", DURATION),
-    "startup-delay": ("started_after", DURATION),
-    "readiness": ("readiness", PROBE_OUTCOME),
-    "liveness": ("liveness", PROBE_OUTCOME),
-    "startup": ("startup", PROBE_OUTCOME),
-    "create-error": ("create_error", TEXT),
-    "termination-message": ("termination_message", TEXT),
-    "cpu-usage": ("cpu_usage", CPU_USAGE),
-    "memory-usage": ("memory_usage", BYTES),
-    "logs": ("logs", TEXT),
-    "log-interval": ("log_interval", DURATION),
-    "log-repeat": ("log_repeat", COUNT),
-    "exec": ("exec", TRANSCRIPT),
-}
+KEYS: Final[Mapping[str, tuple[str, AnnotationValueType]]] = frozendict(
+    {
+        "start-delay": ("start_delay", DURATION),
+        "run-time": ("run_time", DURATION),
+        "exit-code": ("exit_code", EXIT_CODE),
+        "stop-delay": ("stop_delay", DURATION),
+        "stop-exit-code": ("stop_exit_code", EXIT_CODE),
+        "readiness-delay": ("ready_after", DURATION),
+        "liveness-fail-after": ("live_until", DURATION),
+        "startup-delay": ("started_after", DURATION),
+        "readiness": ("readiness", PROBE_OUTCOME),
+        "liveness": ("liveness", PROBE_OUTCOME),
+        "startup": ("startup", PROBE_OUTCOME),
+        "create-error": ("create_error", TEXT),
+        "termination-message": ("termination_message", TEXT),
+        "cpu-usage": ("cpu_usage", CPU_USAGE),
+        "memory-usage": ("memory_usage", BYTES),
+        "logs": ("logs", TEXT),
+        "log-interval": ("log_interval", DURATION),
+        "log-repeat": ("log_repeat", COUNT),
+        "exec": ("exec", TRANSCRIPT),
+    }
+)
 
 _PULL_DELAY: Final = "image-pull-delay"
 _PULL_FAILURES: Final = "image-pull-failures"
 SEED: Final = "seed"
-POD_LEVEL_KEYS: Final = {_PULL_DELAY: DURATION, _PULL_FAILURES: COUNT, SEED: TEXT}
+POD_LEVEL_KEYS: Final = frozendict({_PULL_DELAY: DURATION, _PULL_FAILURES: COUNT, SEED: TEXT})
 _KNOWN_ANNOTATION_KEYS: Final = (*KEYS, *POD_LEVEL_KEYS)
-_NEEDED_KEYS: Final = {"exit-code": "run-time", "log-interval": "logs", "log-repeat": "logs"}
+_NEEDED_KEYS: Final = frozendict({"exit-code": "run-time", "log-interval": "logs", "log-repeat": "logs"})
 
 _IDLE_IMAGE_NAMES: Final = frozenset({"pause", "agnhost"})
 """Images that are commonly used as containers that idle forever."""

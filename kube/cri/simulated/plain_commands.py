@@ -39,16 +39,18 @@ _IF_STATEMENT_PATTERN: Final = re.compile(
 _ARITHMETIC: Final = re.compile(
     r"\$\(expr (\d+) ([-+*/%]) (\d+)\)|\$\(\( ?(\d+) ?([-+*/%]) ?(\d+) ?\)\)", re.ASCII
 )
-_OPERATIONS: Final[Mapping[str, Callable[[int, int], int]]] = {
-    "+": operator.add,
-    "-": operator.sub,
-    "*": operator.mul,
-    "/": operator.floordiv,
-    "%": operator.mod,
-}
-_COMPARISONS: Final[Mapping[str, Callable[[int, int], bool]]] = {
-    f"-{name}": getattr(operator, name) for name in ("eq", "ne", "lt", "le", "gt", "ge")
-}
+_OPERATIONS: Final[Mapping[str, Callable[[int, int], int]]] = frozendict(
+    {
+        "+": operator.add,
+        "-": operator.sub,
+        "*": operator.mul,
+        "/": operator.floordiv,
+        "%": operator.mod,
+    }
+)
+_COMPARISONS: Final[Mapping[str, Callable[[int, int], bool]]] = frozendict(
+    {f"-{name}": getattr(operator, name) for name in ("eq", "ne", "lt", "le", "gt", "ge")}
+)
 _SYSTEM_FOLDER: Final = re.compile(r"^(?:/usr)?/bin/")
 _VARIABLE: Final = re.compile(r"\$(?:(\w+)|\{(\w+)\})")
 

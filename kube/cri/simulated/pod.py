@@ -1,16 +1,14 @@
 """The per-pod and per-container state of the simulated runtime."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from msgspec import Struct
 
 from kube.base.unpatched import asyncio
 from kube.cri.interface import ContainerConfig, ContainerStatus, PodSandboxConfig, PodSandboxStatus, PodStatus
 from kube.cri.simulated.behaviour import ALWAYS, ContainerRunBehaviour
-
-if TYPE_CHECKING:
-    from kube.cri.programs.running import ContainerProcessOrTask
+lazy from kube.cri.programs.running import ContainerProcessOrTask
 
 
 class PhaseTimer(Protocol):
@@ -22,7 +20,7 @@ After = Callable[[float, Callable[[], object]], PhaseTimer]
 
 
 class SimulatedContainer(Struct, eq=False):
-    pod: "SimulatedPod"
+    pod: SimulatedPod
     status: ContainerStatus
     behaviour: ContainerRunBehaviour
     default: ContainerRunBehaviour = ALWAYS
@@ -34,7 +32,7 @@ class SimulatedContainer(Struct, eq=False):
     """The container's config, which is stored only if a host program runs for the container."""
     simulated_config: ContainerConfig | None = None
     """The config of a container without a program."""
-    program: "ContainerProcessOrTask | None" = None
+    program: "ContainerProcessOrTask | None" = None  # noqa: UP037  # keeps the import lazy
     waiters: set[asyncio.Future[None]] | None = None
     """Futures that are resolved when the container exits."""
     steady_start: float | None = None

@@ -2,20 +2,16 @@
 
 from collections.abc import Coroutine, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kube.api.types.core_v1 import Probe
 from kube.base.clock import Clock, SteadyWallClock
-from kube.base.on_demand import LazyModule
 from kube.cri.interface import ContainerState, RuntimeNotFoundError, RuntimeServiceError
 from kube.cri.simulated.behaviour import ALWAYS_TRUE, has_readiness_annotation
 from kube.cri.simulated.pod import SimulatedContainer
 from kube.cri.simulated.runtime import SimulatedRuntime
-
-if TYPE_CHECKING:
-    from kube.cri.simulated import exec_commands
-else:
-    exec_commands = LazyModule("kube.cri.simulated.exec_commands")
+lazy from kube.cri.probes import run_exec_probe, run_network_probe
+lazy from kube.cri.simulated import exec_commands
 
 
 class SimulatedProbes:
@@ -57,8 +53,6 @@ class SimulatedProbes:
     async def _probe_host_program(
         self, container: SimulatedContainer, pod_ip: str, probe: Probe
     ) -> tuple[bool, str]:
-        from kube.cri.probes import run_exec_probe, run_network_probe  # noqa: PLC0415  # lazy import: most clusters run no host programs
-
         if probe.exec is not None:
             return await run_exec_probe(probe, self._runtime, container.status.id)
         return await run_network_probe(

@@ -6,14 +6,12 @@ The pod's annotations control each container (``kube.cri.simulated.behaviour``).
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from kube.api.helpers.simulated_exits import is_install_hook
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.base.on_demand import LazyModule
 from kube.base.process.exit_codes import KILLED_EXIT_CODE, START_ERROR_EXIT_CODE
 from kube.base.unpatched import asyncio
 from kube.base.version import VERSION
@@ -58,13 +56,8 @@ from kube.cri.simulated.pod import After, SimulatedContainer, SimulatedPod
 from kube.cri.simulated.processes import OOM_KILLED, SimulatedProcesses
 from kube.cri.stats import PodSandboxStats
 from kube.cri.streaming import ContainerLog
-
-if TYPE_CHECKING:
-    from kube.cri.programs.runner import HostProgramRunner
-    from kube.cri.simulated import exec_commands, stats
-else:
-    exec_commands = LazyModule("kube.cri.simulated.exec_commands")
-    stats = LazyModule("kube.cri.simulated.stats")
+lazy from kube.cri.programs.runner import HostProgramRunner
+lazy from kube.cri.simulated import exec_commands, stats
 
 
 class SimulatedRuntime:
@@ -80,7 +73,7 @@ class SimulatedRuntime:
         clock: Clock,
         after: After,
         rng: SeededRandom,
-        programs: "HostProgramRunner | None" = None,
+        programs: HostProgramRunner | None = None,
         *,
         assume_success: bool = False,
     ) -> None:

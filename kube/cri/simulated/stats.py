@@ -1,15 +1,13 @@
 """The resource usage of simulated containers, as set by their annotations or measured for their processes."""
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TypeAlias
 
 from kube.cri.interface import ContainerState, ContainerStatus, SandboxState
 from kube.cri.simulated.behaviour import ContainerRunBehaviour
 from kube.cri.simulated.pod import SimulatedContainer, SimulatedPod
 from kube.cri.stats import CpuUsage, MemoryUsage, PodSandboxStats, RuntimeContainerStats
-
-if TYPE_CHECKING:
-    from kube.cri.programs.running import ProcessUsage
+lazy from kube.cri.programs.running import ProcessUsage
 
 UsageSource: TypeAlias = "ContainerRunBehaviour | ProcessUsage | None"
 

@@ -5,13 +5,12 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from math import inf
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec.structs import replace
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
-from kube.base.on_demand import LazyModule
 from kube.base.process.descriptors import are_file_descriptors_scarce, describe_shortage
 from kube.base.process.exit_codes import KILLED_EXIT_CODE
 from kube.base.streams import open_connection
@@ -23,12 +22,7 @@ from kube.cri.simulated.plain_commands import CommandEffects, simulate_command
 from kube.cri.simulated.pod import SimulatedContainer
 from kube.cri.simulated.runtime import SimulatedRuntime
 from kube.cri.streaming import ContainerLog, Terminal
-
-if TYPE_CHECKING:
-    from kube.cri.simulated import scripted_commands, scripted_log
-else:
-    scripted_commands = LazyModule("kube.cri.simulated.scripted_commands")
-    scripted_log = LazyModule("kube.cri.simulated.scripted_log")
+lazy from kube.cri.simulated import scripted_commands, scripted_log
 
 _ARCHIVE_SCRIPT: Final = """
 import sys, tarfile

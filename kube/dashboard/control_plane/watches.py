@@ -14,7 +14,9 @@ from kube.health.ledger import shorten
 MAX_WATCHES: Final = 50
 _KUBELET_WATCHES_PER_SECOND: Final = 2000
 """Each in-process kubelet has two watches. In a larger cluster, they are sampled less often than the others."""
-_RECEIVER_BY_USER: Final = {SCHEDULER: "scheduler", CONTROLLER_MANAGER: "controllers", APISERVER: "apiServer"}
+_RECEIVER_BY_USER: Final = frozendict(
+    {SCHEDULER: "scheduler", CONTROLLER_MANAGER: "controllers", APISERVER: "apiServer"}
+)
 
 
 class WatchRow(Struct, frozen=True, rename="camel"):

@@ -318,7 +318,7 @@ class EtcdClient:
         )
         return await self.call(KV + "Range", request)
 
-    async def _read_revision_for_waiters(self, shared: "asyncio.Future[int | StoreError]") -> None:
+    async def _read_revision_for_waiters(self, shared: asyncio.Future[int | StoreError]) -> None:
         response: int | StoreError = StoppedError()
         try:
             response = await self._read_revision()

@@ -36,8 +36,8 @@ _STATUS_NAMES: Final = (
     "PERMISSION_DENIED", "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION", "ABORTED", "OUT_OF_RANGE", "UNIMPLEMENTED",
     "INTERNAL", "UNAVAILABLE", "DATA_LOSS", "UNAUTHENTICATED",
 )  # fmt: skip
-_STATUS_BY_HEADER: Final = {b"%d" % number: name for number, name in enumerate(_STATUS_NAMES)}
-_STATUS_BY_HTTP_STATUS: Final = {b"401": "UNAUTHENTICATED", b"403": "PERMISSION_DENIED"}
+_STATUS_BY_HEADER: Final = frozendict({b"%d" % number: name for number, name in enumerate(_STATUS_NAMES)})
+_STATUS_BY_HTTP_STATUS: Final = frozendict({b"401": "UNAUTHENTICATED", b"403": "PERMISSION_DENIED"})
 
 
 class GrpcCall:
@@ -48,7 +48,7 @@ class GrpcCall:
     send_window = 0
     is_over = False
     error: GrpcError | None = None
-    waiter: "asyncio.Future[None] | None" = None
+    waiter: asyncio.Future[None] | None = None
     timer: asyncio.TimerHandle | None = None
     received_bytes = 0
     """The bytes that have not been added to the member's window again."""
@@ -399,7 +399,7 @@ class GrpcConnection(asyncio.Protocol):
         elif (call := self._calls.get(stream)) is not None:
             call.send_window += increment
 
-    _HANDLERS: Final[dict[int, Callable[["GrpcConnection", int, int, bytes], None]]] = {
+    _HANDLERS: Final[dict[int, Callable[[GrpcConnection, int, int, bytes], None]]] = {
         frames.DATA: _on_data,
         frames.HEADERS: _on_headers,
         frames.CONTINUATION: _on_continuation,

@@ -31,13 +31,15 @@ from kube.store.kv import (
 )
 from kube.store.requests import OptimisticPut
 
-_OPERANDS: Final[Mapping[CompareTarget, str]] = {
-    CompareTarget.VERSION: "version",
-    CompareTarget.CREATE: "create_revision",
-    CompareTarget.MOD: "mod_revision",
-    CompareTarget.VALUE: "value",
-    CompareTarget.LEASE: "lease",
-}
+_OPERANDS: Final[Mapping[CompareTarget, str]] = frozendict(
+    {
+        CompareTarget.VERSION: "version",
+        CompareTarget.CREATE: "create_revision",
+        CompareTarget.MOD: "mod_revision",
+        CompareTarget.VALUE: "value",
+        CompareTarget.LEASE: "lease",
+    }
+)
 
 Message: TypeAlias = Any
 """A message of ``kube.etcd.protobuf.messages``."""

@@ -194,7 +194,7 @@ class EndpointPool:
             raise UnreachableError((endpoint.address,), self._connect_error)
         return endpoint
 
-    def _start_connecting(self, endpoint: MemberEndpoint) -> "asyncio.Task[None]":
+    def _start_connecting(self, endpoint: MemberEndpoint) -> asyncio.Task[None]:
         if endpoint.connecting is None or endpoint.connecting.done():
             endpoint.connecting = self._tasks.start(self._connect(endpoint), name="connect")
         return endpoint.connecting

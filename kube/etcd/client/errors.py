@@ -151,21 +151,25 @@ _ERRORS_NOT_SENT_BY_ETCD: Final = (
     errors.LeaseLostError,
     errors.LockLostError,
 )
-_ERROR_TYPE_BY_MESSAGE: Final[Mapping[str, type[StoreError]]] = {
-    each.message: each
-    for each in vars(errors).values()
-    if isinstance(each, type) and issubclass(each, StoreError) and each not in _ERRORS_NOT_SENT_BY_ETCD
-}
+_ERROR_TYPE_BY_MESSAGE: Final[Mapping[str, type[StoreError]]] = frozendict(
+    {
+        each.message: each
+        for each in vars(errors).values()
+        if isinstance(each, type) and issubclass(each, StoreError) and each not in _ERRORS_NOT_SENT_BY_ETCD
+    }
+)
 
-_AUTH_ERROR_BY_MESSAGE: Final[Mapping[str, type[AccessDeniedError]]] = {
-    "etcdserver: invalid auth token": StaleTokenError,
-    "etcdserver: revision of auth store is old": StaleTokenError,
-    "auth: revision in header is old": StaleTokenError,  # the wording in etcd 3.5
-    "etcdserver: user name is empty": StaleTokenError,  # auth was enabled after the client connected
-    "etcdserver: authentication is not enabled": LoginNotNeededError,
-    "etcdserver: authentication failed": AccessDeniedError,
-    "etcdserver: permission denied": PermissionDeniedError,
-}
+_AUTH_ERROR_BY_MESSAGE: Final[Mapping[str, type[AccessDeniedError]]] = frozendict(
+    {
+        "etcdserver: invalid auth token": StaleTokenError,
+        "etcdserver: revision of auth store is old": StaleTokenError,
+        "auth: revision in header is old": StaleTokenError,  # the wording in etcd 3.5
+        "etcdserver: user name is empty": StaleTokenError,  # auth was enabled after the client connected
+        "etcdserver: authentication is not enabled": LoginNotNeededError,
+        "etcdserver: authentication failed": AccessDeniedError,
+        "etcdserver: permission denied": PermissionDeniedError,
+    }
+)
 _TOO_LARGE: Final = "message larger than max"
 
 

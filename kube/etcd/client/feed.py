@@ -37,7 +37,7 @@ class SharedFeedWatch(Subscription):
         filters: tuple[WatchFilter, ...],
         progress_notify: bool,
         sink: WatchSink | None,
-        ask_progress: "Callable[[SharedFeedWatch], None]",
+        ask_progress: Callable[[SharedFeedWatch], None],
     ) -> None:
         super().__init__(
             key, range_end, start_revision, filters=filters, progress_notify=progress_notify, sink=sink

@@ -231,7 +231,7 @@ class WatchManager:
                     subscription.catching_up.cancel()
         self._close_all_feeds(error)
 
-    def _on_task_error(self, task: "asyncio.Task[Any]", exception: BaseException) -> None:
+    def _on_task_error(self, task: asyncio.Task[Any], exception: BaseException) -> None:
         """Ends all watches after an unexpected exception, so that they don't hang."""
         log.error("watches of etcd failed", task=task.get_name(), exc_info=exception)
         for reader in self._readers.values():

@@ -16,7 +16,7 @@ from kube.store.member import Member
 class _PendingRead(msgspec.Struct, eq=False):
     """A read that is waiting for a Raft read index."""
 
-    future: "asyncio.Future[Member]"
+    future: asyncio.Future[Member]
     last_sweep: int
     """The deadline, counted in calls to ``retry_or_fail_timed_out_reads``."""
 

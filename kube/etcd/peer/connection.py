@@ -26,13 +26,13 @@ class ProtocolError(Exception):
 
 
 class ConnectionEventHandler(Protocol):
-    def on_open(self, connection: "PeerConnection") -> None: ...
+    def on_open(self, connection: PeerConnection) -> None: ...
 
-    def on_frame(self, connection: "PeerConnection", kind: FrameKind, payload: bytes) -> None:
+    def on_frame(self, connection: PeerConnection, kind: FrameKind, payload: bytes) -> None:
         """Raises ProtocolError or CodecError for an invalid frame."""
         ...
 
-    def on_close(self, connection: "PeerConnection", why: str) -> None:
+    def on_close(self, connection: PeerConnection, why: str) -> None:
         """Called once when the connection closes. ``why`` is a one-line reason for the log."""
         ...
 

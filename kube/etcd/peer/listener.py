@@ -65,17 +65,17 @@ class InboundConnectionHandler(Protocol):
 
     def build_members_response(self, hello: Hello) -> MembersResponse: ...
 
-    def on_handshake_complete(self, incoming: "InboundConnection") -> None:
+    def on_handshake_complete(self, incoming: InboundConnection) -> None:
         """Called when the handshake is complete. May raise ProtocolError to reject the connection."""
         ...
 
-    def deliver(self, incoming: "InboundConnection", messages: list[PeerMessage]) -> None: ...
+    def deliver(self, incoming: InboundConnection, messages: list[PeerMessage]) -> None: ...
 
     def install_snapshot(self, message: InstallSnapshot) -> bool:
         """Delivers a snapshot. Returns False if the member can't accept it now."""
         ...
 
-    def on_connection_closed(self, incoming: "InboundConnection", why: str) -> None:
+    def on_connection_closed(self, incoming: InboundConnection, why: str) -> None:
         """Called when a connection ends after its handshake."""
         ...
 
@@ -86,9 +86,9 @@ class InboundConnection:
     def __init__(
         self,
         receiver: InboundConnectionHandler,
-        strangers: "_FailedHandshakeLogger",
-        accepted: Callable[["InboundConnection"], None],
-        forget: Callable[["InboundConnection"], None],
+        strangers: _FailedHandshakeLogger,
+        accepted: Callable[[InboundConnection], None],
+        forget: Callable[[InboundConnection], None],
     ) -> None:
         self.hello: Hello | None = None
         self.connection: PeerConnection | None = None

@@ -2,13 +2,13 @@
 
 from importlib import import_module
 
+lazy from kube.base.extras import build_pip_install_command
+
 
 class MissingGrpcDependencyError(ImportError):
     """A package for etcd's gRPC API is not installed. The message has the command that installs it."""
 
     def __init__(self, module: str) -> None:
-        from kube.base.extras import build_pip_install_command  # noqa: PLC0415  # lazy import: keeps startup fast
-
         super().__init__(f"etcd's gRPC API needs {module}: {build_pip_install_command(module)}", name=module)
 
 

@@ -19,21 +19,23 @@ _NO_USERS: Final = (
 )
 _NO_USER: Final = (StoreErrorCode.FAILED_PRECONDITION, "etcdserver: user name not found")
 _NO_ROLE: Final = (StoreErrorCode.FAILED_PRECONDITION, "etcdserver: role name not found")
-_ERROR_STATUS_BY_METHOD: Final = {
-    "AuthEnable": (StoreErrorCode.FAILED_PRECONDITION, "etcdserver: root user does not exist"),
-    "Authenticate": (StoreErrorCode.FAILED_PRECONDITION, "etcdserver: authentication is not enabled"),
-    "UserAdd": _NO_USERS,
-    "UserGet": _NO_USER,
-    "UserDelete": _NO_USER,
-    "UserChangePassword": _NO_USER,
-    "UserGrantRole": _NO_USER,
-    "UserRevokeRole": _NO_USER,
-    "RoleAdd": _NO_USERS,
-    "RoleGet": _NO_ROLE,
-    "RoleDelete": _NO_ROLE,
-    "RoleGrantPermission": _NO_ROLE,
-    "RoleRevokePermission": _NO_ROLE,
-}
+_ERROR_STATUS_BY_METHOD: Final = frozendict(
+    {
+        "AuthEnable": (StoreErrorCode.FAILED_PRECONDITION, "etcdserver: root user does not exist"),
+        "Authenticate": (StoreErrorCode.FAILED_PRECONDITION, "etcdserver: authentication is not enabled"),
+        "UserAdd": _NO_USERS,
+        "UserGet": _NO_USER,
+        "UserDelete": _NO_USER,
+        "UserChangePassword": _NO_USER,
+        "UserGrantRole": _NO_USER,
+        "UserRevokeRole": _NO_USER,
+        "RoleAdd": _NO_USERS,
+        "RoleGet": _NO_ROLE,
+        "RoleDelete": _NO_ROLE,
+        "RoleGrantPermission": _NO_ROLE,
+        "RoleRevokePermission": _NO_ROLE,
+    }
+)
 
 
 class AuthService(GrpcService):

@@ -36,7 +36,9 @@ more.
 
 _RESPONSE_HEADERS: Final = encode([(b":status", b"200"), (b"content-type", b"application/grpc")])
 _OK_TRAILERS: Final = encode([(b"grpc-status", b"0"), (b"grpc-message", b"")])
-_SECONDS_PER_TIMEOUT_UNIT: Final = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}
+_SECONDS_PER_TIMEOUT_UNIT: Final = frozendict(
+    {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}
+)
 
 
 class GrpcMethod(Struct, frozen=True):
@@ -78,10 +80,10 @@ class RpcAdmissionHook:
     def needs_leadership_check(self, head: GrpcRequestHeaders) -> bool:  # noqa: ARG002  # calls need no check by default
         return False
 
-    def on_stream_started(self, call: "StreamingCall") -> None:
+    def on_stream_started(self, call: StreamingCall) -> None:
         """Called when an admitted streaming call starts."""
 
-    def on_stream_ended(self, call: "StreamingCall") -> None:
+    def on_stream_ended(self, call: StreamingCall) -> None:
         """Called when a streaming call ends."""
 
 
@@ -443,7 +445,7 @@ class StreamingCall(_BaseGrpcCall):
 
     # ---- methods for the handler
 
-    def __aiter__(self) -> "StreamingCall":
+    def __aiter__(self) -> StreamingCall:
         return self
 
     async def __anext__(self) -> Any:
@@ -517,7 +519,7 @@ class StreamingCall(_BaseGrpcCall):
             self.task.cancel()
 
 
-def _wake_waiter(waiter: "asyncio.Future[None] | None") -> bool:
+def _wake_waiter(waiter: asyncio.Future[None] | None) -> bool:
     """Resolves a pending future. Returns whether a task was waiting on it."""
     if waiter is None or waiter.done():
         return False

@@ -29,17 +29,19 @@ from kube.store.kv import (
     TxnResult,
 )
 
-_SORT_ORDERS: Final = {each.value: each for each in SortOrder}
-_SORT_TARGETS: Final = {each.value: each for each in SortTarget}
-_COMPARE_RESULTS: Final = {each.value: each for each in CompareResult}
-_COMPARE_TARGETS: Final = {each.value: each for each in CompareTarget}
-_OPERAND_FIELDS: Final = {
-    CompareTarget.VERSION: "version",
-    CompareTarget.CREATE: "create_revision",
-    CompareTarget.MOD: "mod_revision",
-    CompareTarget.VALUE: "value",
-    CompareTarget.LEASE: "lease",
-}
+_SORT_ORDERS: Final = frozendict({each.value: each for each in SortOrder})
+_SORT_TARGETS: Final = frozendict({each.value: each for each in SortTarget})
+_COMPARE_RESULTS: Final = frozendict({each.value: each for each in CompareResult})
+_COMPARE_TARGETS: Final = frozendict({each.value: each for each in CompareTarget})
+_OPERAND_FIELDS: Final = frozendict(
+    {
+        CompareTarget.VERSION: "version",
+        CompareTarget.CREATE: "create_revision",
+        CompareTarget.MOD: "mod_revision",
+        CompareTarget.VALUE: "value",
+        CompareTarget.LEASE: "lease",
+    }
+)
 
 
 # ---- requests

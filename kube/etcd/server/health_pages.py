@@ -44,15 +44,17 @@ async def _health_error_if_learner(store: LocalStore) -> str:
     return "not supported for learner" if (await store.status()).is_learner else ""
 
 
-_CHECKS: Final[Mapping[str, Mapping[str, Check]]] = {
-    "/livez": {"serializable_read": _check_serializable_read},
-    "/readyz": {
-        "data_corruption": _check_data_corruption,
-        "serializable_read": _check_serializable_read,
-        "linearizable_read": _check_linearizable_read,
-        "non_learner": _health_error_if_learner,
-    },
-}
+_CHECKS: Final[Mapping[str, Mapping[str, Check]]] = frozendict(
+    {
+        "/livez": {"serializable_read": _check_serializable_read},
+        "/readyz": {
+            "data_corruption": _check_data_corruption,
+            "serializable_read": _check_serializable_read,
+            "linearizable_read": _check_linearizable_read,
+            "non_learner": _health_error_if_learner,
+        },
+    }
+)
 
 
 def build_health_endpoint_handlers(store: LocalStore) -> dict[str, MakePage]:

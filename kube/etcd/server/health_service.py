@@ -22,7 +22,7 @@ class HealthService(GrpcService):
         self,
         store: LocalStore,
         healthy: Callable[[], bool],
-        changed: Callable[[], "asyncio.Future[None]"],
+        changed: Callable[[], asyncio.Future[None]],
     ) -> None:
         super().__init__(store)
         self._healthy = healthy

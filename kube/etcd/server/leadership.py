@@ -38,7 +38,7 @@ class LeadershipMonitor(RpcAdmissionHook):
         self._streams: dict[StreamingCall, None] = {}
         self._changed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
-    def health_changed_future(self) -> "asyncio.Future[None]":
+    def health_changed_future(self) -> asyncio.Future[None]:
         """Returns a future that resolves when ``healthy`` next changes."""
         return self._changed
 

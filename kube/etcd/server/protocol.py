@@ -32,8 +32,8 @@ class ServerProtocol(asyncio.Protocol):
         dispatcher: GrpcDispatcher | None,
         pages: HttpEndpointRouter,
         limits: Http2Limits,
-        came: Callable[["ServerProtocol"], None],
-        gone: Callable[["ServerProtocol"], None],
+        came: Callable[[ServerProtocol], None],
+        gone: Callable[[ServerProtocol], None],
     ) -> None:
         """Without a ``dispatcher``, the connection serves only HTTP/1 pages and no gRPC."""
         self._loop = asyncio.get_running_loop()

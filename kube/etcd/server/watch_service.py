@@ -138,7 +138,7 @@ def watched_range(request: messages.WatchCreateRequest) -> tuple[bytes, bytes]:
 
 
 def validate_watch_create_request(
-    request: messages.WatchCreateRequest, taken: dict[int, "StreamedWatch"]
+    request: messages.WatchCreateRequest, taken: dict[int, StreamedWatch]
 ) -> str:
     """Returns etcd's message for why the watch is rejected, or an empty string."""
     key, end = watched_range(request)
@@ -228,7 +228,7 @@ class WatchSession:
                 watch.unsubscribe()
             await self._tasks.aclose()
 
-    def _on_task_error(self, _task: "asyncio.Task[None]", error: BaseException) -> None:
+    def _on_task_error(self, _task: asyncio.Task[None], error: BaseException) -> None:
         if isinstance(error, Exception):
             self._call.cancel(error)
 

@@ -9,7 +9,7 @@ After a liveness or startup failure, probing stops until the container is replac
 
 from collections.abc import Coroutine, Mapping
 from contextlib import suppress
-from typing import Any, Final, Literal, Protocol, TypeVar
+from typing import Any, Final, Literal, Protocol
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -18,7 +18,6 @@ from kube.api.types.core_v1 import Container, HTTPGetAction, Probe, TCPSocketAct
 from kube.base.metrics import DEFAULT_BUCKETS, Histogram
 from kube.kubelet.containers.environment import expand_variables_in_all
 
-A = TypeVar("A", HTTPGetAction, TCPSocketAction)
 Kind = Literal["Liveness", "Readiness", "Startup"]
 type ProbeResult = tuple[bool, str]
 """Whether a probe has succeeded, and its output."""

@@ -64,7 +64,7 @@ class NodeResourceUsage:
             self.ports[port] = pod.metadata.uid
 
     def describe_usage_mismatches(
-        self, wanted: "NodeResourceUsage", passed_over: Container[str]
+        self, wanted: NodeResourceUsage, passed_over: Container[str]
     ) -> Iterator[str]:
         """Describes each difference between the recorded usage and ``wanted``. Pods whose UIDs are in
         ``passed_over`` are ignored.

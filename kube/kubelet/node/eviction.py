@@ -25,14 +25,16 @@ MEMORY: Final = "memory"
 STORAGE: Final = "ephemeral-storage"
 INODES: Final = "inodes"
 PIDS: Final = "pids"
-_SIGNALS: Final = {
-    "memory.available": (MEMORY, MEMORY_PRESSURE),
-    "nodefs.available": (STORAGE, DISK_PRESSURE),
-    "nodefs.inodesFree": (INODES, DISK_PRESSURE),
-    "imagefs.available": (STORAGE, DISK_PRESSURE),
-    "imagefs.inodesFree": (INODES, DISK_PRESSURE),
-    "pid.available": (PIDS, PID_PRESSURE),
-}
+_SIGNALS: Final = frozendict(
+    {
+        "memory.available": (MEMORY, MEMORY_PRESSURE),
+        "nodefs.available": (STORAGE, DISK_PRESSURE),
+        "nodefs.inodesFree": (INODES, DISK_PRESSURE),
+        "imagefs.available": (STORAGE, DISK_PRESSURE),
+        "imagefs.inodesFree": (INODES, DISK_PRESSURE),
+        "pid.available": (PIDS, PID_PRESSURE),
+    }
+)
 """Maps each eviction signal to the resource that it measures and the node condition that it sets. The entries
 are in priority order.
 """

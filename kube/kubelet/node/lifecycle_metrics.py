@@ -17,12 +17,14 @@ _START_BUCKETS: Final = (
     *(0.5, 1, 2, 3, 4, 5, 6, 8, 10, 20, 30, 45, 60, 120, 180, 240, 300, 360, 480, 600, 900, 1200, 1800),
     *(2700, 3600),
 )
-_CONTAINER_TYPE_LABELS: Final = {
-    "init": "init_container",
-    "sidecar": "init_container",
-    "regular": "container",
-    "ephemeral": "ephemeral_container",
-}
+_CONTAINER_TYPE_LABELS: Final = frozendict(
+    {
+        "init": "init_container",
+        "sidecar": "init_container",
+        "regular": "container",
+        "ephemeral": "ephemeral_container",
+    }
+)
 
 
 class LifecycleMetrics:

@@ -5,7 +5,7 @@
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -13,7 +13,6 @@ from kube.api.types.core_v1 import Container, LifecycleHandler, ObjectReference,
 from kube.api.types.core_v1 import PodStatus as ApiPodStatus
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
-from kube.base.on_demand import LazyModule
 from kube.cri.interface import (
     ContainerConfig,
     ContainerState,
@@ -33,11 +32,7 @@ from kube.kubelet.container import all_containers
 from kube.kubelet.containers.downward import PodRuntimeInfo, resolve_field_ref
 from kube.kubelet.containers.linux_resources import build_linux_container_resources
 from kube.kubelet.host import PodWorkerHost
-
-if TYPE_CHECKING:
-    from kube.kubelet.containers import hooks
-else:
-    hooks = LazyModule("kube.kubelet.containers.hooks")
+lazy from kube.kubelet.containers import hooks
 
 _NO_OP_TIMER: Final = nullcontext()
 

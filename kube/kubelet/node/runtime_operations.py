@@ -11,10 +11,12 @@ from kube.base.metrics import Metrics
 from kube.kubelet.node.lifecycle_metrics import LifecycleMetrics
 
 _BUCKETS: Final = tuple(round(0.005 * 2.5**exponent, 9) for exponent in range(14))
-_OPERATION_LABEL_BY_METHOD: Final = {
-    "pod_status": "podsandbox_status",
-    "update_container_resources": "update_container",
-}
+_OPERATION_LABEL_BY_METHOD: Final = frozendict(
+    {
+        "pod_status": "podsandbox_status",
+        "update_container_resources": "update_container",
+    }
+)
 
 
 class RuntimeMetrics:

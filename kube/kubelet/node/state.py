@@ -1,7 +1,7 @@
 """The state shared by a node's pods: the runtime, the clock, the event recorder and resource accounting."""
 
 from collections.abc import Awaitable, Callable, Mapping
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 from msgspec import Struct
 
@@ -23,9 +23,7 @@ from kube.kubelet.node.pre_stop import PreStopHooks
 from kube.kubelet.node.runtime_helper import RuntimeHelper
 from kube.kubelet.node.sysctls import check_sysctls
 from kube.kubelet.objects.manager import PodDependencyWatcher
-
-if TYPE_CHECKING:
-    from kube.cri.streaming import StreamingService
+lazy from kube.cri.streaming import StreamingService
 
 NO_NODE: Final = Node()
 NO_POD_CIDR: Final = "the node has no pod CIDR"
@@ -59,7 +57,7 @@ class GuestPods(Protocol):
     runtime: RuntimeService
 
     @property
-    def streams(self) -> "StreamingService": ...
+    def streams(self) -> StreamingService: ...
 
     def accepts(self, pod: Pod) -> bool: ...
 
@@ -79,7 +77,7 @@ class NodeState:
         *,
         recorder: SourceEventRecorder,
         clock: Clock,
-        helper: "Callable[[NodeState], RuntimeHelper] | None" = None,
+        helper: Callable[[NodeState], RuntimeHelper] | None = None,
         registrar: TypedClient | None = None,
         simulation: SimulationAnnotationProvider | None = None,
         declared: SimulatedUsageSource | None = None,

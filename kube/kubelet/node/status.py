@@ -59,8 +59,8 @@ SIMULATED_KERNEL_VERSION: Final = "6.12.0-simulated"
 that tools can compare it.
 """
 
-_ANNOTATIONS: Final[Mapping[str, str]] = {ATTACH_DETACH_ANNOTATION: "true"}
-_NEW_NODE_ANNOTATIONS: Final[Mapping[str, str]] = {**_ANNOTATIONS, TTL_ANNOTATION: "0"}
+_ANNOTATIONS: Final[Mapping[str, str]] = frozendict({ATTACH_DETACH_ANNOTATION: "true"})
+_NEW_NODE_ANNOTATIONS: Final[Mapping[str, str]] = frozendict({**_ANNOTATIONS, TTL_ANNOTATION: "0"})
 """The annotations of a new Node. The TTL annotation is included so that the ``ttl`` controller does not have
 to add it.
 """
@@ -73,11 +73,17 @@ _NO_PRESSURE_CONDITIONS: Final[dict[str, ConditionState]] = {
     DISK_PRESSURE: ("False", "KubeletHasNoDiskPressure", "kubelet has no disk pressure"),
     PID_PRESSURE: ("False", "KubeletHasSufficientPID", "kubelet has sufficient PID available"),
 }
-_PRESSURE_CONDITIONS: Final[Mapping[str, ConditionState]] = {
-    MEMORY_PRESSURE: ("True", "KubeletHasInsufficientMemory", "kubelet has insufficient memory available"),
-    DISK_PRESSURE: ("True", "KubeletHasDiskPressure", "kubelet has disk pressure"),
-    PID_PRESSURE: ("True", "KubeletHasInsufficientPID", "kubelet has insufficient PID available"),
-}
+_PRESSURE_CONDITIONS: Final[Mapping[str, ConditionState]] = frozendict(
+    {
+        MEMORY_PRESSURE: (
+            "True",
+            "KubeletHasInsufficientMemory",
+            "kubelet has insufficient memory available",
+        ),
+        DISK_PRESSURE: ("True", "KubeletHasDiskPressure", "kubelet has disk pressure"),
+        PID_PRESSURE: ("True", "KubeletHasInsufficientPID", "kubelet has insufficient PID available"),
+    }
+)
 _FEATURES: Final = NodeFeatures(supplemental_groups_policy=True)
 _DECLARED_FEATURES: Final = (
     "ExtendWebSocketsToKubelet",

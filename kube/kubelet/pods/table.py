@@ -1,14 +1,11 @@
 """The table of a node's pod workers, which the kubelet's server reads."""
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from kube.api.helpers.pods import is_static_pod
 from kube.api.types.core_v1 import Pod
-
-if TYPE_CHECKING:
-    from kube.kubelet.containers.prober import ProbeState
-    from kube.kubelet.pods.worker import PodWorker
+lazy from kube.kubelet.containers.prober import ProbeState
+lazy from kube.kubelet.pods.worker import PodWorker
 
 
 class PodWorkerTable(dict[str, "PodWorker"]):
@@ -31,6 +28,6 @@ class PodWorkerTable(dict[str, "PodWorker"]):
                 )
         return None
 
-    def iter_container_probers(self) -> Iterator[tuple[Pod, str, "ProbeState"]]:
+    def iter_container_probers(self) -> Iterator[tuple[Pod, str, ProbeState]]:
         for worker in self.values():
             yield from worker.probers()

@@ -13,7 +13,7 @@ containers have stopped, because the scheduler then gives its resources to other
 
 from collections.abc import Coroutine, Iterator
 from enum import Enum
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -21,7 +21,6 @@ from kube.api.helpers.pods import is_phase_terminal
 from kube.api.types.core_v1 import Pod, PodStatus
 from kube.base.concurrency.backpressure import BACKPRESSURE, get_backpressure
 from kube.base.concurrency.timers import Timer
-from kube.base.on_demand import LazyModule
 from kube.base.unpatched import asyncio
 from kube.cri.simulated.behaviour import has_simulation_annotations
 from kube.kubelet import events
@@ -36,11 +35,7 @@ from kube.kubelet.pods.preemptor import CriticalPodPreemptor
 from kube.kubelet.pods.retries import SyncRetryTracker
 from kube.kubelet.pods.status import build_rejected_pod_status, build_terminal_pod_status, generate_pod_status
 from kube.kubelet.pods.status_manager import StatusManager, kubelet_owned_fields, merge_status
-
-if TYPE_CHECKING:
-    from kube.kubelet.simulated import notices
-else:
-    notices = LazyModule("kube.kubelet.simulated.notices")
+lazy from kube.kubelet.simulated import notices
 
 EVICTION_GRACE: Final = 1.0
 """The grace period of an evicted pod, in seconds."""

@@ -11,19 +11,23 @@ from kube.base.clock import Clock
 from kube.client.reviews import DelegatingAuth
 from kube.client.typed import TypedClient
 
-_VERBS: Final = {"POST": "create", "GET": "get", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
-_SUBRESOURCES: Final = {
-    "pods": ("pods", "proxy"),
-    "runningpods": ("pods", "proxy"),
-    "healthz": ("healthz", "proxy"),
-    "configz": ("configz", "proxy"),
-    "flagz": ("configz",),
-    "statusz": ("statusz",),
-    "stats": ("stats",),
-    "metrics": ("metrics",),
-    "logs": ("log",),
-    "checkpoint": ("checkpoint",),
-}
+_VERBS: Final = frozendict(
+    {"POST": "create", "GET": "get", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
+)
+_SUBRESOURCES: Final = frozendict(
+    {
+        "pods": ("pods", "proxy"),
+        "runningpods": ("pods", "proxy"),
+        "healthz": ("healthz", "proxy"),
+        "configz": ("configz", "proxy"),
+        "flagz": ("configz",),
+        "statusz": ("statusz",),
+        "stats": ("stats",),
+        "metrics": ("metrics",),
+        "logs": ("log",),
+        "checkpoint": ("checkpoint",),
+    }
+)
 """Maps the first segment of a request path to the Node subresources that authorize the request. Permission
 for one of them is enough. Paths that are not listed need ``nodes/proxy``.
 """

@@ -5,14 +5,13 @@ these methods, and their errors are shown to users.
 """
 
 from collections.abc import AsyncGenerator, Container, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 from kube.api.helpers.pods import is_phase_terminal
 from kube.api.types.core_v1 import ContainerState, ContainerStatus, Pod, PodList, PodLogOptions
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.serializer import encode
-from kube.base.on_demand import LazyModule
 from kube.base.unpatched import asyncio
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.streaming import Run, StreamingService, Terminal
@@ -20,20 +19,17 @@ from kube.kubelet.container import all_containers, find_container_status
 from kube.kubelet.containers.prober import ProbeState
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.pods.container_status import CREATING, INITIALIZING
+lazy from kube.cri.stats import RuntimeContainerStats
+lazy from kube.kubelet.containers import logs
+lazy from kube.kubelet.server import log_files
+lazy from kube.kubelet.stats.pages import StatsHandler
 
-if TYPE_CHECKING:
-    from kube.cri.stats import RuntimeContainerStats
-    from kube.kubelet.containers import logs
-    from kube.kubelet.server import log_files
-    from kube.kubelet.stats.pages import StatsHandler
-else:
-    logs = LazyModule("kube.kubelet.containers.logs")
-    log_files = LazyModule("kube.kubelet.server.log_files")
-
-_WAITING_REASON_MESSAGES: Final = {
-    "ErrImagePull": "image can't be pulled",
-    "ImagePullBackOff": "trying and failing to pull image",
-}
+_WAITING_REASON_MESSAGES: Final = frozendict(
+    {
+        "ErrImagePull": "image can't be pulled",
+        "ImagePullBackOff": "trying and failing to pull image",
+    }
+)
 
 
 class PodProvider(Protocol):
@@ -108,14 +104,12 @@ class KubeletServer:
 
     async def measure_containers(
         self, pods: Container[tuple[str, str]]
-    ) -> Iterable[tuple[Pod, Sequence["RuntimeContainerStats"]]]:
+    ) -> Iterable[tuple[Pod, Sequence[RuntimeContainerStats]]]:
         """Returns the running containers of the pods with these namespaces and names. Raises RuntimeServiceError."""
         return await self._get_stats_handler().measure_containers(pods)
 
-    def _get_stats_handler(self) -> "StatsHandler":
+    def _get_stats_handler(self) -> StatsHandler:
         if self._stats is None:
-            from kube.kubelet.stats.pages import StatsHandler  # noqa: PLC0415  # lazy import: few clusters serve pod statistics
-
             self._stats = StatsHandler(self._node, self._pods.pods, self._pods.iter_container_probers)
         return self._stats
 

@@ -31,7 +31,7 @@ class SharedWatches:
         self.nodes.listen(partial(self._dispatch, lambda node: node.metadata.name))
         self._views: dict[str, NodeView] = {}
 
-    def create_view(self, name: str) -> "NodeView":
+    def create_view(self, name: str) -> NodeView:
         """Returns a node's transport, which replaces its earlier one."""
         view = self._views[name] = NodeView(self, name)
         return view

@@ -14,14 +14,16 @@ from kube.base.metrics import Metrics, Sample
 from kube.base.process.metrics import add_build_info, add_process_metrics
 from kube.kubelet.stats.types import PodStats
 
-_VOLUME_METRIC_HELP: Final = {
-    "capacity_bytes": "Capacity in bytes of the volume",
-    "available_bytes": "Number of available bytes in the volume",
-    "used_bytes": "Number of used bytes in the volume",
-    "inodes": "Maximum number of inodes in the volume",
-    "inodes_free": "Number of free inodes in the volume",
-    "inodes_used": "Number of used inodes in the volume",
-}
+_VOLUME_METRIC_HELP: Final = frozendict(
+    {
+        "capacity_bytes": "Capacity in bytes of the volume",
+        "available_bytes": "Number of available bytes in the volume",
+        "used_bytes": "Number of used bytes in the volume",
+        "inodes": "Maximum number of inodes in the volume",
+        "inodes_free": "Number of free inodes in the volume",
+        "inodes_used": "Number of used inodes in the volume",
+    }
+)
 
 
 def render_kubelet_metrics(node_name: str, pods: Iterable[Pod]) -> bytes:

@@ -34,10 +34,12 @@ TOKEN_RENEWAL_FRACTION: Final = 0.8
 RETRY_SECONDS: Final = 10.0
 """The retry delay after a volume's files could not be updated."""
 _VOLUME_SETUP_ERRORS: Final = (ApiError, RuntimeServiceError, OSError, ValueError)
-_PROPAGATION: Final = {
-    "HostToContainer": MountPropagation.HOST_TO_CONTAINER,
-    "Bidirectional": MountPropagation.BIDIRECTIONAL,
-}
+_PROPAGATION: Final = frozendict(
+    {
+        "HostToContainer": MountPropagation.HOST_TO_CONTAINER,
+        "Bidirectional": MountPropagation.BIDIRECTIONAL,
+    }
+)
 
 
 class InMemoryVolumeStorage(NamedTuple):

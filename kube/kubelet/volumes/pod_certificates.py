@@ -4,12 +4,13 @@ Semantics: pkg/kubelet/podcertificate. The private key is generated here and is 
 """
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
+lazy from cryptography.hazmat.primitives.asymmetric.types import CertificateIssuerPrivateKeyTypes
 
 from kube.api.types.certificates_v1 import PodCertificateRequest, PodCertificateRequestSpec
 from kube.api.types.core_v1 import Node, Pod, PodCertificateProjection, ServiceAccount
@@ -20,12 +21,9 @@ from kube.apimachinery.time import to_seconds
 from kube.base.wire import pem
 from kube.client.typed import TypedClient
 
-if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.asymmetric.types import CertificateIssuerPrivateKeyTypes
-
 POLL_SECONDS: Final = 30.0
 """The interval between polls of a pending PodCertificateRequest."""
-_REJECTION_CONDITION_TYPES: Final = {"Denied": "denied", "Failed": "failed"}
+_REJECTION_CONDITION_TYPES: Final = frozendict({"Denied": "denied", "Failed": "failed"})
 
 
 class PodCredential(msgspec.Struct, frozen=True):

@@ -37,7 +37,7 @@ class _Side(asyncio.Protocol):
 
     transport: asyncio.Transport
 
-    def __init__(self, on_connected: Callable[["_Side"], None]) -> None:
+    def __init__(self, on_connected: Callable[[_Side], None]) -> None:
         self.peer: _Side | None = None
         self.closed = asyncio.Event()
         self.is_backlogged = False
@@ -54,7 +54,7 @@ class _Side(asyncio.Protocol):
         self.transport = cast("asyncio.Transport", close_in_forks(transport))
         self._on_connected(self)
 
-    def pair_with(self, peer: "_Side") -> None:
+    def pair_with(self, peer: _Side) -> None:
         """Starts forwarding, beginning with what this side has received so far."""
         self.peer = peer
         peer.peer = self

@@ -21,7 +21,7 @@ MAX_BUFFERED_PACKETS: Final = 16
 class _Flow(asyncio.DatagramProtocol):
     """The socket that connects one client with its endpoint."""
 
-    def __init__(self, listener: "UdpListener", client: Any, endpoint: Address) -> None:
+    def __init__(self, listener: UdpListener, client: Any, endpoint: Address) -> None:
         self._listener = listener
         self._client = client
         self.endpoint = endpoint

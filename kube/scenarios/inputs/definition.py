@@ -27,14 +27,16 @@ else:
     AnyTime = Any
 _AFTER_END_MESSAGE: Final = "the simulation has ended by then"
 _ACTIONS: Final = ("drain", "remove", "interrupt", "upgrade", "scale", "apply", "delete")
-_ACTIONS_BY_OPTION: Final = {
-    "each": ("drain",),
-    "timeout": ("drain", "upgrade"),
-    "notice": ("interrupt",),
-    "maxSurge": ("upgrade",),
-    "maxUnavailable": ("upgrade",),
-    "boot": ("upgrade",),
-}
+_ACTIONS_BY_OPTION: Final = frozendict(
+    {
+        "each": ("drain",),
+        "timeout": ("drain", "upgrade"),
+        "notice": ("interrupt",),
+        "maxSurge": ("upgrade",),
+        "maxUnavailable": ("upgrade",),
+        "boot": ("upgrade",),
+    }
+)
 _MAX_REPLICAS: Final = 1_000_000
 _MAX_PREDICTED_NODES: Final = 1000
 Count = Annotated[int, Meta(ge=1)]

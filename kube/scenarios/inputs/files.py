@@ -131,7 +131,7 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
         """Returns the objects of the cluster dump and those that the scenario creates."""
         return [*(self.origin.stored.values() if self.origin else ()), *self.created_objects()]
 
-    def without_objects(self, unwanted: Callable[[Any], bool], why: str) -> "LoadedScenario":
+    def without_objects(self, unwanted: Callable[[Any], bool], why: str) -> LoadedScenario:
         """Returns a copy of the scenario without the unwanted objects. The copy gets a note with the reason
         (``why``) and the objects' names.
         """
@@ -149,7 +149,7 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
             notes=(*self.notes, *format_note_listing_names(why, names)),
         )
 
-    def with_scheduler(self, file: Path) -> "LoadedScenario":
+    def with_scheduler(self, file: Path) -> LoadedScenario:
         """Returns a copy of the scenario that uses the KubeSchedulerConfiguration in ``file``. Raises
         ConfigFileError.
         """

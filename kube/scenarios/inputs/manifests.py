@@ -23,7 +23,7 @@ DEFAULT_TASK_POD: Final = Pod(
     spec=PodSpec(containers=(Container(name="task", image="task"),), restart_policy="Never")
 )
 """The pod that is created for each row of a trace if the workload has no manifest."""
-_TEMPLATE_FIELD_JSON_NAMES: Final = {"template": "template", "job_template": "jobTemplate"}
+_TEMPLATE_FIELD_JSON_NAMES: Final = frozendict({"template": "template", "job_template": "jobTemplate"})
 """Maps the Python names of template fields in a spec to their JSON names."""
 
 

@@ -19,15 +19,17 @@ MASKED_FIELDS: Final = (
 _FREE_TEXT: Final = frozenset(
     ("args", "command", "mountOptions", "options", "parameters", "repository", "volumeAttributes")
 )
-_FREE_TEXT_BY_PARENT: Final = {
-    "clientConfig": "url",
-    "env": "value",
-    "grpc": "service",
-    "httpGet": "path",
-    "httpHeaders": "value",
-    "service": "path",
-    "terminated": "message",
-}
+_FREE_TEXT_BY_PARENT: Final = frozendict(
+    {
+        "clientConfig": "url",
+        "env": "value",
+        "grpc": "service",
+        "httpGet": "path",
+        "httpHeaders": "value",
+        "service": "path",
+        "terminated": "message",
+    }
+)
 _READ_ANNOTATIONS: Final = re.compile(
     r"(?!kubectl\.|service\.beta\.|kubernetes\.io/(change-cause|description)|.*ingress\.)"
     r"([\w.-]+\.)?(kubernetes\.io|(x-)?k8s\.io|kube-actors\.dev)/.*"

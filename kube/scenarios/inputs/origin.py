@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -20,8 +20,6 @@ from kube.scenarios.names import format_reference
 from kube.snapshots.marks import STAND_IN
 from kube.snapshots.snapshot import Snapshot
 from kube.store.kv import KeyValue
-
-T = TypeVar("T")
 
 _AUTOSCALERS_DISABLED_PREFIX: Final = "Switched off these autoscalers"
 """Importing a cluster dump adds a note that starts like this. Scenarios hide the note, because they enable
@@ -41,7 +39,7 @@ class SourceCluster(Struct, frozen=True, kw_only=True):
     """The minimum of each autoscaled workload. It stays known when a scenario leaves the autoscaler out."""
 
     @classmethod
-    def from_snapshot(cls, snapshot: Snapshot) -> "SourceCluster":
+    def from_snapshot(cls, snapshot: Snapshot) -> SourceCluster:
         table, keys = build_builtin_resource_table(), snapshot.contents.keys
         stored = dict(_decode_stored_objects(keys, table.list_storage_version_resources()))
         stored.update(_decode_stored_objects(keys, register_crd_resources(table, stored.values())))
@@ -56,7 +54,7 @@ class SourceCluster(Struct, frozen=True, kw_only=True):
             min_replicas=find_min_replicas(stored.values()),
         )
 
-    def objects_of_kind(self, kind: type[T]) -> list[T]:
+    def objects_of_kind[T](self, kind: type[T]) -> list[T]:
         return [obj for obj in self.stored.values() if type(obj) is kind]
 
     @property
@@ -97,7 +95,7 @@ class SourceCluster(Struct, frozen=True, kw_only=True):
         latest = max(filter(None, stamps), default=None)
         return self.snapshot.time or (0.0 if latest is None else to_seconds(latest) + 1)
 
-    def without_objects(self, unwanted: Callable[[Any], bool]) -> "SourceCluster":
+    def without_objects(self, unwanted: Callable[[Any], bool]) -> SourceCluster:
         stored = {key: obj for key, obj in self.stored.items() if not unwanted(obj)}
         contents = self.snapshot.contents
         keys = tuple(kv for kv in contents.keys if kv.key in stored or kv.key not in self.stored)

@@ -12,30 +12,34 @@ COPY_LABEL: Final = "simulate.kube-actors.dev/copy"
 """A pod label that identifies one copy of a workload, so that the selectors of one copy don't match the pods
 of another.
 """
-_KIND_BY_NAME_FIELD: Final = {
-    "claimName": "PersistentVolumeClaim",
-    "deviceClassName": "DeviceClass",
-    "ingressClassName": "IngressClass",
-    "namespace": "Namespace",
-    "podGroupName": "PodGroup",
-    "priorityClassName": "PriorityClass",
-    "resourceClaimName": "ResourceClaim",
-    "resourceClaimTemplateName": "ResourceClaimTemplate",
-    "runtimeClassName": "RuntimeClass",
-    "secretName": "Secret",
-    "serviceAccount": "ServiceAccount",
-    "serviceAccountName": "ServiceAccount",
-    "serviceName": "Service",
-    "storageClassName": "StorageClass",
-    "volumeName": "PersistentVolume",
-}
+_KIND_BY_NAME_FIELD: Final = frozendict(
+    {
+        "claimName": "PersistentVolumeClaim",
+        "deviceClassName": "DeviceClass",
+        "ingressClassName": "IngressClass",
+        "namespace": "Namespace",
+        "podGroupName": "PodGroup",
+        "priorityClassName": "PriorityClass",
+        "resourceClaimName": "ResourceClaim",
+        "resourceClaimTemplateName": "ResourceClaimTemplate",
+        "runtimeClassName": "RuntimeClass",
+        "secretName": "Secret",
+        "serviceAccount": "ServiceAccount",
+        "serviceAccountName": "ServiceAccount",
+        "serviceName": "Service",
+        "storageClassName": "StorageClass",
+        "volumeName": "PersistentVolume",
+    }
+)
 """Maps each field that holds an object's name to that object's kind."""
-_KIND_BY_REFERENCE_FIELD: Final = {
-    **dict.fromkeys(("configMap", "configMapKeyRef", "configMapRef"), "ConfigMap"),
-    **dict.fromkeys(("imagePullSecrets", "secret", "secretKeyRef", "secretRef", "secrets"), "Secret"),
-    "claimRef": "PersistentVolumeClaim",
-    "service": "Service",
-}
+_KIND_BY_REFERENCE_FIELD: Final = frozendict(
+    {
+        **dict.fromkeys(("configMap", "configMapKeyRef", "configMapRef"), "ConfigMap"),
+        **dict.fromkeys(("imagePullSecrets", "secret", "secretKeyRef", "secretRef", "secrets"), "Secret"),
+        "claimRef": "PersistentVolumeClaim",
+        "service": "Service",
+    }
+)
 """Maps each reference field to the kind of object that its ``name`` refers to. References that state their
 own ``kind`` are not listed.
 """

@@ -40,7 +40,7 @@ COLUMNS: Final = {
     "count": CsvColumnSpec(("count", "pods", "replicas")),
     "priority": CsvColumnSpec(("priority",)),
 }
-_RESOURCES: Final = {"cpu": "cpu", "memory": "memory", "gpu": "nvidia.com/gpu"}
+_RESOURCES: Final = frozendict({"cpu": "cpu", "memory": "memory", "gpu": "nvidia.com/gpu"})
 """Maps column names to the resources that they request. Any other resource needs a column with its fully
 qualified name.
 """

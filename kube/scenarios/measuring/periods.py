@@ -107,7 +107,7 @@ class DurationHistogram:
         self.count += 1
         self.longest = max(self.longest, seconds)
 
-    def merge(self, other: "DurationHistogram") -> None:
+    def merge(self, other: DurationHistogram) -> None:
         """Adds the samples of another histogram to this one."""
         self.steps.update(other.steps)
         self.count += other.count

@@ -66,10 +66,12 @@ _MAX_EXTRA_REPLICAS: Final = 50_000
 _PREREQUISITE_SECONDS: Final = 2
 """A ResourceQuota takes effect only when its controller has written its status."""
 _SCHEDULING_SECONDS: Final = 20
-_PLUGINS_BY_OMISSION: Final = {
-    "volume": {"VolumeBinding", "VolumeRestrictions", "VolumeZone", "NodeVolumeLimits"},
-    "devices": {"DynamicResources"},
-}
+_PLUGINS_BY_OMISSION: Final = frozendict(
+    {
+        "volume": {"VolumeBinding", "VolumeRestrictions", "VolumeZone", "NodeVolumeLimits"},
+        "devices": {"DynamicResources"},
+    }
+)
 """If these plugins refuse a pod that has the omission, the real cluster may still have room for it."""
 
 
@@ -130,7 +132,7 @@ def compute_headroom(simulator: Simulator, target: str | Path) -> SimulationAnsw
 
 
 def _format_summary(
-    search: "_Search", target: str | Path, found: Mapping[str, _Headroom], short: Sequence[str]
+    search: _Search, target: str | Path, found: Mapping[str, _Headroom], short: Sequence[str]
 ) -> str:
     if len(found) > 1 and short:
         return f"The {len(found):,} workloads of {target} do not fit together: {format_name_list(short)} got too few replicas."

@@ -14,7 +14,7 @@ from kube.scenarios.ledger import (
 )
 from kube.scenarios.names import format_name_list
 
-_EXPLANATIONS: Final = {**ACCEPTABLE_REASONS, NOT_TRIED: "the run gave no evidence about them"}
+_EXPLANATIONS: Final = frozendict({**ACCEPTABLE_REASONS, NOT_TRIED: "the run gave no evidence about them"})
 
 
 def describe_unchecked(entries: Iterable[LedgerEntry]) -> list[str]:

@@ -289,7 +289,7 @@ class NodeColumns:
         return self._groups
 
     @property
-    def volumes(self) -> "pod_volumes.PodVolumeUsageIndex":
+    def volumes(self) -> pod_volumes.PodVolumeUsageIndex:
         """The pods that use storage. The index is built on first access and then kept up to date."""
         if self._volumes is None:
             self._volumes = pod_volumes.PodVolumeUsageIndex()
@@ -340,7 +340,7 @@ class RowView:
         """The number of rows to evaluate, which is the length of the array that a plugin returns."""
 
     @classmethod
-    def for_all_nodes(cls, columns: NodeColumns) -> "RowView":
+    def for_all_nodes(cls, columns: NodeColumns) -> RowView:
         return cls(columns, slice(0, columns.size))
 
     def row_numbers(self) -> list[int]:

@@ -76,7 +76,7 @@ class PodSchedulingProperties:
         self.images = tuple(normalized_image_name(image) for image in _pod_images(spec))
         self.uses_storage = uses_pvc_or_attachable_volume(pod)
 
-    def has_same_requests_and_host_ports(self, other: "PodSchedulingProperties") -> bool:
+    def has_same_requests_and_host_ports(self, other: PodSchedulingProperties) -> bool:
         """Returns whether both pods use the same node resources and host ports."""
         return (
             self.requests == other.requests

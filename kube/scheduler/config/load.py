@@ -35,9 +35,13 @@ from kube.scheduler.plugins.registry import IN_TREE_PLUGINS
 from kube.scheduler.scheduler import Scheduler
 
 _NODE_RESOURCES_FIT: Final = "NodeResourcesFit"
-_ATTRIBUTE_BY_JSON_NAME: Final = {
-    each.encode_name: each.name for each in fields(Plugins) if each.encode_name in METHODS_BY_EXTENSION_POINT
-}
+_ATTRIBUTE_BY_JSON_NAME: Final = frozendict(
+    {
+        each.encode_name: each.name
+        for each in fields(Plugins)
+        if each.encode_name in METHODS_BY_EXTENSION_POINT
+    }
+)
 
 
 class SchedulerConfiguration(Struct, frozen=True):

@@ -221,16 +221,18 @@ class _DynamicResourcesConfig(Struct, frozen=True, rename="camel"):
         return duration_seconds(self.binding_timeout)
 
 
-ARGS_SCHEMAS: Final[Mapping[str, type[Any]]] = {
-    "DefaultPreemption": _PreemptionConfig,
-    "DynamicResources": _DynamicResourcesConfig,
-    "InterPodAffinity": _InterPodAffinityConfig,
-    "NodeAffinity": _NodeAffinityConfig,
-    "NodeResourcesBalancedAllocation": _BalancedAllocationConfig,
-    "NodeResourcesFit": _NodeResourcesFitConfig,
-    "PodTopologySpread": _TopologySpreadConfig,
-    "VolumeBinding": _VolumeBindingConfig,
-}
+ARGS_SCHEMAS: Final[Mapping[str, type[Any]]] = frozendict(
+    {
+        "DefaultPreemption": _PreemptionConfig,
+        "DynamicResources": _DynamicResourcesConfig,
+        "InterPodAffinity": _InterPodAffinityConfig,
+        "NodeAffinity": _NodeAffinityConfig,
+        "NodeResourcesBalancedAllocation": _BalancedAllocationConfig,
+        "NodeResourcesFit": _NodeResourcesFitConfig,
+        "PodTopologySpread": _TopologySpreadConfig,
+        "VolumeBinding": _VolumeBindingConfig,
+    }
+)
 """Maps each plugin name to the class of its configuration.
 
 Each class has a ``validate`` method, and an ``args`` method that returns the plugin's arguments. For plugins

@@ -23,7 +23,7 @@ class PooledDevice(Struct, frozen=True, eq=False):
     id: DeviceId
     device: Device
     slice: ResourceSlice
-    pool: "Pool"
+    pool: Pool
     counters: Counters
     """The amounts of its pool's counters that the device consumes."""
 

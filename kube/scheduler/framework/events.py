@@ -58,22 +58,24 @@ class EventResource(StrEnum):
     POD_GROUP = "PodGroup"
 
 
-_METRIC_LABEL_BY_ACTION: Final = {
-    ActionType.ADD: "Add",
-    ActionType.DELETE: "Delete",
-    ActionType.UPDATE_NODE_ALLOCATABLE: "UpdateNodeAllocatable",
-    ActionType.UPDATE_NODE_LABEL: "UpdateNodeLabel",
-    ActionType.UPDATE_NODE_TAINT: "UpdateNodeTaint",
-    ActionType.UPDATE_NODE_CONDITION: "UpdateNodeCondition",
-    ActionType.UPDATE_NODE_ANNOTATION: "UpdateNodeAnnotation",
-    ActionType.UPDATE_NODE_DECLARED_FEATURE: "UpdateNodeDeclaredFeature",
-    ActionType.UPDATE_POD_LABEL: "UpdatePodLabel",
-    ActionType.UPDATE_POD_SCALE_DOWN: "UpdatePodScaleDown",
-    ActionType.UPDATE_POD_TOLERATIONS: "UpdatePodToleration",
-    ActionType.UPDATE_POD_GATES: "UpdatePodSchedulingGatesEliminated",
-    ActionType.UPDATE_POD_GENERATED_RESOURCE_CLAIM: "UpdatePodGeneratedResourceClaim",
-    ActionType.UPDATE_OTHER: "Update",
-}
+_METRIC_LABEL_BY_ACTION: Final = frozendict(
+    {
+        ActionType.ADD: "Add",
+        ActionType.DELETE: "Delete",
+        ActionType.UPDATE_NODE_ALLOCATABLE: "UpdateNodeAllocatable",
+        ActionType.UPDATE_NODE_LABEL: "UpdateNodeLabel",
+        ActionType.UPDATE_NODE_TAINT: "UpdateNodeTaint",
+        ActionType.UPDATE_NODE_CONDITION: "UpdateNodeCondition",
+        ActionType.UPDATE_NODE_ANNOTATION: "UpdateNodeAnnotation",
+        ActionType.UPDATE_NODE_DECLARED_FEATURE: "UpdateNodeDeclaredFeature",
+        ActionType.UPDATE_POD_LABEL: "UpdatePodLabel",
+        ActionType.UPDATE_POD_SCALE_DOWN: "UpdatePodScaleDown",
+        ActionType.UPDATE_POD_TOLERATIONS: "UpdatePodToleration",
+        ActionType.UPDATE_POD_GATES: "UpdatePodSchedulingGatesEliminated",
+        ActionType.UPDATE_POD_GENERATED_RESOURCE_CLAIM: "UpdatePodGeneratedResourceClaim",
+        ActionType.UPDATE_OTHER: "Update",
+    }
+)
 """The names of actions in metrics."""
 
 
@@ -88,7 +90,7 @@ class ClusterEvent(Struct, frozen=True):
             text for action, text in _METRIC_LABEL_BY_ACTION.items() if action & self.action
         )
 
-    def covers(self, other: "ClusterEvent") -> bool:
+    def covers(self, other: ClusterEvent) -> bool:
         return self.resource == other.resource and bool(self.action & other.action)
 
 

@@ -11,20 +11,22 @@ from msgspec import Struct, field
 from kube.base.callbacks import require_non_async_function
 from kube.scheduler.framework.interface import Plugin
 
-METHODS_BY_EXTENSION_POINT: Final[Mapping[str, tuple[str, ...]]] = {
-    "preEnqueue": ("pre_enqueue",),
-    "queueSort": ("sort_key",),
-    "preFilter": ("pre_filter",),
-    "filter": ("filter_all", "filter"),
-    "postFilter": ("post_filter",),
-    "preScore": ("pre_score",),
-    "score": ("score_all", "score"),
-    "reserve": ("reserve",),
-    "permit": ("permit",),
-    "preBind": ("pre_bind",),
-    "bind": ("bind",),
-    "postBind": ("post_bind",),
-}
+METHODS_BY_EXTENSION_POINT: Final[Mapping[str, tuple[str, ...]]] = frozendict(
+    {
+        "preEnqueue": ("pre_enqueue",),
+        "queueSort": ("sort_key",),
+        "preFilter": ("pre_filter",),
+        "filter": ("filter_all", "filter"),
+        "postFilter": ("post_filter",),
+        "preScore": ("pre_score",),
+        "score": ("score_all", "score"),
+        "reserve": ("reserve",),
+        "permit": ("permit",),
+        "preBind": ("pre_bind",),
+        "bind": ("bind",),
+        "postBind": ("post_bind",),
+    }
+)
 """Maps each extension point to its method names. A plugin implements the point if it has any of them."""
 _SYNCHRONOUS_PLUGIN_METHODS: Final = (
     *(
@@ -35,10 +37,12 @@ _SYNCHRONOUS_PLUGIN_METHODS: Final = (
     ),
     *("events_to_register", "normalize_score", "unreserve"),
 )
-_UPSTREAM_ONLY_POINTS: Final[Mapping[str, frozenset[str]]] = {
-    "NodeResourcesFit": frozenset(("preFilter", "preScore")),
-    "TaintToleration": frozenset(("preScore",)),
-}
+_UPSTREAM_ONLY_POINTS: Final[Mapping[str, frozenset[str]]] = frozendict(
+    {
+        "NodeResourcesFit": frozenset(("preFilter", "preScore")),
+        "TaintToleration": frozenset(("preScore",)),
+    }
+)
 """For each plugin, the extension points that only upstream implements."""
 
 

@@ -3,7 +3,7 @@
 import random
 from collections.abc import Awaitable, Callable
 from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from msgspec import Struct, field
 
@@ -12,9 +12,7 @@ from kube.base.metrics import Metrics
 from kube.client.cache.lister import Lister
 from kube.client.typed import TypedClient
 from kube.scheduler.cache.columns import NodeColumns
-
-if TYPE_CHECKING:
-    from kube.scheduler.framework.waiting_pods import WaitingPod
+lazy from kube.scheduler.framework.waiting_pods import WaitingPod
 
 ListerOf = Callable[[type[Any]], Lister[Any]]
 
@@ -40,7 +38,7 @@ class FrameworkHandle(Struct, frozen=True):
     record: Callable[[Pod, str, str, str], None] = lambda *_: None
     """Records an event for a pod, given the type, reason and message."""
     metrics: Metrics = field(default_factory=Metrics)
-    waiting_pods: "dict[str, WaitingPod]" = field(default_factory=dict)
+    waiting_pods: "dict[str, WaitingPod]" = field(default_factory=dict)  # noqa: UP037  # keeps the import lazy
     """The pods that are waiting for plugins, by UID."""
     preempting: set[str] = field(default_factory=set)
     """The UIDs of the pods whose preemption victims are being deleted."""

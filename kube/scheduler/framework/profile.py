@@ -9,29 +9,31 @@ from kube.scheduler.framework.extension_points import ExtensionPointConfig
 
 DEFAULT_SCHEDULER_NAME: Final = "default-scheduler"
 
-DEFAULT_PLUGINS: Final[Mapping[str, int]] = {
-    "SchedulingGates": 0,
-    "PrioritySort": 0,
-    "NodeUnschedulable": 0,
-    "NodeName": 0,
-    "TaintToleration": 3,
-    "NodeAffinity": 2,
-    "NodePorts": 0,
-    "NodeResourcesFit": 1,
-    "VolumeRestrictions": 0,
-    "NodeVolumeLimits": 0,
-    "VolumeBinding": 0,
-    "VolumeZone": 0,
-    "PodTopologySpread": 2,
-    "InterPodAffinity": 2,
-    "DynamicResources": 2,
-    "DefaultPreemption": 0,
-    "NodeResourcesBalancedAllocation": 1,
-    "ImageLocality": 1,
-    "DefaultBinder": 0,
-    "NodeDeclaredFeatures": 0,
-    "GangScheduling": 0,
-}
+DEFAULT_PLUGINS: Final[Mapping[str, int]] = frozendict(
+    {
+        "SchedulingGates": 0,
+        "PrioritySort": 0,
+        "NodeUnschedulable": 0,
+        "NodeName": 0,
+        "TaintToleration": 3,
+        "NodeAffinity": 2,
+        "NodePorts": 0,
+        "NodeResourcesFit": 1,
+        "VolumeRestrictions": 0,
+        "NodeVolumeLimits": 0,
+        "VolumeBinding": 0,
+        "VolumeZone": 0,
+        "PodTopologySpread": 2,
+        "InterPodAffinity": 2,
+        "DynamicResources": 2,
+        "DefaultPreemption": 0,
+        "NodeResourcesBalancedAllocation": 1,
+        "ImageLocality": 1,
+        "DefaultBinder": 0,
+        "NodeDeclaredFeatures": 0,
+        "GangScheduling": 0,
+    }
+)
 """The default plugins of Kubernetes in the order in which they run, with the weights of those that score."""
 
 

@@ -222,7 +222,7 @@ class Framework:
 
     def add_waiting_pod(
         self, pod: Pod, node_name: str, plugins: Iterable[str], done: Callable[[Status], None]
-    ) -> "WaitingPod":
+    ) -> WaitingPod:
         """Adds the pod to ``waiting_pods`` until its plugins allow or reject it. ``done`` is called with the result."""
         waiting = WaitingPod(pod, node_name, plugins, done)
         self.waiting_pods[pod.metadata.uid] = waiting

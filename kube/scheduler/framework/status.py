@@ -68,7 +68,7 @@ class Status(Struct, frozen=True):
         """The reasons, separated by commas."""
         return ", ".join(self.reasons)
 
-    def said_by(self, plugin: str) -> "Status":
+    def said_by(self, plugin: str) -> Status:
         """Return the status with this plugin's name, unless it already has one."""
         return self if self.plugin else Status(self.code, self.reasons, plugin)
 

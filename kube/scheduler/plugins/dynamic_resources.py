@@ -5,7 +5,7 @@ Semantics: pkg/scheduler/framework/plugins/dynamicresources.
 """
 
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import numpy as np
 from msgspec import Struct, field
@@ -40,9 +40,7 @@ from kube.scheduler.framework.failures import PluginError
 from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin, default_normalize_score
 from kube.scheduler.framework.status import SKIP, SUCCESS, Code, Status, unresolvable, unschedulable
-
-if TYPE_CHECKING:
-    from kube.scheduler.preemption.gang import GangPreemptionInput
+lazy from kube.scheduler.preemption.gang import GangPreemptionInput
 
 _STATUSES: Final = {
     1: unresolvable("cannot allocate all claims"),
@@ -211,7 +209,7 @@ class DynamicResources(VectorPlugin):
                     return None, unschedulable("deallocation of ResourceClaim completed")
         return None, unschedulable("still not schedulable")
 
-    def post_filter_group(self, gang: "GangPreemptionInput") -> tuple[None, Status]:
+    def post_filter_group(self, gang: GangPreemptionInput) -> tuple[None, Status]:
         """Deallocates an unused claim when a PodGroup doesn't fit, as ``post_filter`` does for one pod."""
         for pod in gang.pods:
             try:

@@ -32,12 +32,14 @@ from kube.scheduler.framework.status import SUCCESS, Status, unresolvable
 POD_GROUP_SCHEDULED_CONDITION: Final = "PodGroupInitiallyScheduled"
 """The type of the condition that says that a PodGroup has been scheduled. Once it is True, it never changes."""
 
-_CONDITION_REASON_BY_RESULT: Final = {
-    "scheduled": "Scheduled",
-    "unschedulable": "Unschedulable",
-    "waiting_on_preemption": "Unschedulable",
-    "error": "SchedulerError",
-}
+_CONDITION_REASON_BY_RESULT: Final = frozendict(
+    {
+        "scheduled": "Scheduled",
+        "unschedulable": "Unschedulable",
+        "waiting_on_preemption": "Unschedulable",
+        "error": "SchedulerError",
+    }
+)
 """Maps each attempt result, as labelled in metrics, to the condition's reason."""
 
 _Joined = tuple[Pod | None, Mapping[str, Pod], int, bool]

@@ -44,42 +44,44 @@ def is_in_pod_group(pod: Pod) -> bool:
 
 _PLUGINS_PACKAGE: Final = "kube.scheduler.plugins"
 
-IN_TREE_PLUGINS: Final[Mapping[str, PluginFactory]] = {
-    "SchedulingGates": lambda _, __: SchedulingGates(),
-    "PrioritySort": lambda _, __: PrioritySort(),
-    "NodeUnschedulable": lambda _, __: NodeUnschedulable(),
-    "NodeName": lambda _, __: NodeName(),
-    "TaintToleration": lambda _, __: TaintToleration(),
-    "NodeAffinity": lambda args, _: NodeAffinity(args),
-    "NodePorts": lambda _, __: NodePorts(),
-    "NodeResourcesFit": lambda args, handle: NodeResourcesFit(args, handle.device_resources),
-    "VolumeRestrictions": LazyPluginFactory(
-        f"{_PLUGINS_PACKAGE}.volumes.restrictions:VolumeRestrictions", uses_pvc_or_attachable_volume
-    ),
-    "NodeVolumeLimits": LazyPluginFactory(
-        f"{_PLUGINS_PACKAGE}.volumes.limits:NodeVolumeLimits", uses_pvc_or_attachable_volume
-    ),
-    "VolumeBinding": LazyPluginFactory(
-        f"{_PLUGINS_PACKAGE}.volumes.binding:VolumeBinding", uses_pvc_or_attachable_volume
-    ),
-    "VolumeZone": LazyPluginFactory(
-        f"{_PLUGINS_PACKAGE}.volumes.zone:VolumeZone", uses_pvc_or_attachable_volume
-    ),
-    "DynamicResources": LazyPluginFactory(
-        f"{_PLUGINS_PACKAGE}.dynamic_resources:DynamicResources",
-        uses_devices,
-        idle="no new claims to deallocate",
-    ),
-    "PodTopologySpread": PodTopologySpread,
-    "InterPodAffinity": InterPodAffinity,
-    "DefaultPreemption": DefaultPreemption,
-    "NodeResourcesBalancedAllocation": lambda args, _: NodeResourcesBalancedAllocation(args),
-    "ImageLocality": lambda _, __: ImageLocality(),
-    "DefaultBinder": lambda _, handle: DefaultBinder(handle.client, handle.sleep),
-    "NodeDeclaredFeatures": LazyPluginFactory(
-        f"{_PLUGINS_PACKAGE}.node_declared_features:NodeDeclaredFeatures", has_restart_rules
-    ),
-    "GangScheduling": LazyPluginFactory(
-        f"{_PLUGINS_PACKAGE}.gang_scheduling:GangScheduling", is_in_pod_group
-    ),
-}
+IN_TREE_PLUGINS: Final[Mapping[str, PluginFactory]] = frozendict(
+    {
+        "SchedulingGates": lambda _, __: SchedulingGates(),
+        "PrioritySort": lambda _, __: PrioritySort(),
+        "NodeUnschedulable": lambda _, __: NodeUnschedulable(),
+        "NodeName": lambda _, __: NodeName(),
+        "TaintToleration": lambda _, __: TaintToleration(),
+        "NodeAffinity": lambda args, _: NodeAffinity(args),
+        "NodePorts": lambda _, __: NodePorts(),
+        "NodeResourcesFit": lambda args, handle: NodeResourcesFit(args, handle.device_resources),
+        "VolumeRestrictions": LazyPluginFactory(
+            f"{_PLUGINS_PACKAGE}.volumes.restrictions:VolumeRestrictions", uses_pvc_or_attachable_volume
+        ),
+        "NodeVolumeLimits": LazyPluginFactory(
+            f"{_PLUGINS_PACKAGE}.volumes.limits:NodeVolumeLimits", uses_pvc_or_attachable_volume
+        ),
+        "VolumeBinding": LazyPluginFactory(
+            f"{_PLUGINS_PACKAGE}.volumes.binding:VolumeBinding", uses_pvc_or_attachable_volume
+        ),
+        "VolumeZone": LazyPluginFactory(
+            f"{_PLUGINS_PACKAGE}.volumes.zone:VolumeZone", uses_pvc_or_attachable_volume
+        ),
+        "DynamicResources": LazyPluginFactory(
+            f"{_PLUGINS_PACKAGE}.dynamic_resources:DynamicResources",
+            uses_devices,
+            idle="no new claims to deallocate",
+        ),
+        "PodTopologySpread": PodTopologySpread,
+        "InterPodAffinity": InterPodAffinity,
+        "DefaultPreemption": DefaultPreemption,
+        "NodeResourcesBalancedAllocation": lambda args, _: NodeResourcesBalancedAllocation(args),
+        "ImageLocality": lambda _, __: ImageLocality(),
+        "DefaultBinder": lambda _, handle: DefaultBinder(handle.client, handle.sleep),
+        "NodeDeclaredFeatures": LazyPluginFactory(
+            f"{_PLUGINS_PACKAGE}.node_declared_features:NodeDeclaredFeatures", has_restart_rules
+        ),
+        "GangScheduling": LazyPluginFactory(
+            f"{_PLUGINS_PACKAGE}.gang_scheduling:GangScheduling", is_in_pod_group
+        ),
+    }
+)

@@ -23,7 +23,9 @@ from kube.sdk.crd.empty_defaults import resolve_empty_defaults
 from kube.sdk.crd.schema import build_schema
 
 _PATH_STEP: Final = re.compile(r"\[(?:[^\]\"']|\"[^\"]*\"|'[^']*')*\]|\.((?:\\.|[^.\[])+)")
-_METADATA_TYPES: Final = {"creationTimestamp": "date", "deletionTimestamp": "date", "generation": "integer"}
+_METADATA_TYPES: Final = frozendict(
+    {"creationTimestamp": "date", "deletionTimestamp": "date", "generation": "integer"}
+)
 _SCHEMA_PATH: Final = re.compile(r"^spec\.(?:validation|versions\[\d+\]\.schema)\.openAPIV3Schema")
 
 

@@ -25,40 +25,46 @@ _RULES: Final = "x-kubernetes-validations"
 _LIST_TYPE: Final = "x-kubernetes-list-type"
 _LIST_KEYS: Final = "x-kubernetes-list-map-keys"
 _PRESERVE_UNKNOWN: Final = "x-kubernetes-preserve-unknown-fields"
-_INT_OR_STRING: Final = {
-    "x-kubernetes-int-or-string": True,
-    "anyOf": [{"type": "integer"}, {"type": "string"}],
-}
+_INT_OR_STRING: Final = frozendict(
+    {
+        "x-kubernetes-int-or-string": True,
+        "anyOf": [{"type": "integer"}, {"type": "string"}],
+    }
+)
 _NUMBER: Final = r"([0-9]+(\.[0-9]*)?|\.[0-9]+)"
 _DATE_TIME: Final = {
     "type": "string",
     "format": "date-time",
     "pattern": r"^[1-9].{9}T.{8}(\.[0-9]+)?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$",  # the format alone is laxer than RFC 3339
 }
-_SCALARS: Final[Mapping[type, Schema]] = {
-    inspect.BoolType: {"type": "boolean"},
-    inspect.StrType: {"type": "string"},
-    inspect.IntType: {"type": "integer", "format": "int64"},
-    inspect.FloatType: {"type": "number"},
-    inspect.BytesType: {"type": "string", "format": "byte"},
-    inspect.DateTimeType: _DATE_TIME,
-    inspect.DateType: {"type": "string", "format": "date"},
-    inspect.UUIDType: {"type": "string", "format": "uuid", "pattern": "^.{8}(-.{4}){3}-.{12}$"},
-    inspect.AnyType: {_PRESERVE_UNKNOWN: True},
-    inspect.RawType: {_PRESERVE_UNKNOWN: True},
-    Quantity: {
-        **_INT_OR_STRING,
-        "pattern": rf"^[+-]?{_NUMBER}([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{{1,3}})?$",
-    },
-    Time: _DATE_TIME,
-    MicroTime: {"type": "string", "format": "date-time", "pattern": r"\.[0-9]{6}[Z+-]"},
-    Duration: {"type": "string", "pattern": f"^[+-]?(0|({_NUMBER}(ns|us|\u00b5s|ms|s|m|h))+)$"},
-}
-_REMEDIES: Final[Mapping[type, str]] = {
-    inspect.TupleType: "the items of a list have one type: use tuple[T, ...] or a Model",
-    inspect.TimeDeltaType: "Kubernetes writes durations differently: use kube.types.Duration",
-    inspect.DecimalType: "use kube.types.Quantity, str or float",
-}
+_SCALARS: Final[Mapping[type, Schema]] = frozendict(
+    {
+        inspect.BoolType: {"type": "boolean"},
+        inspect.StrType: {"type": "string"},
+        inspect.IntType: {"type": "integer", "format": "int64"},
+        inspect.FloatType: {"type": "number"},
+        inspect.BytesType: {"type": "string", "format": "byte"},
+        inspect.DateTimeType: _DATE_TIME,
+        inspect.DateType: {"type": "string", "format": "date"},
+        inspect.UUIDType: {"type": "string", "format": "uuid", "pattern": "^.{8}(-.{4}){3}-.{12}$"},
+        inspect.AnyType: {_PRESERVE_UNKNOWN: True},
+        inspect.RawType: {_PRESERVE_UNKNOWN: True},
+        Quantity: {
+            **_INT_OR_STRING,
+            "pattern": rf"^[+-]?{_NUMBER}([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{{1,3}})?$",
+        },
+        Time: _DATE_TIME,
+        MicroTime: {"type": "string", "format": "date-time", "pattern": r"\.[0-9]{6}[Z+-]"},
+        Duration: {"type": "string", "pattern": f"^[+-]?(0|({_NUMBER}(ns|us|\u00b5s|ms|s|m|h))+)$"},
+    }
+)
+_REMEDIES: Final[Mapping[type, str]] = frozendict(
+    {
+        inspect.TupleType: "the items of a list have one type: use tuple[T, ...] or a Model",
+        inspect.TimeDeltaType: "Kubernetes writes durations differently: use kube.types.Duration",
+        inspect.DecimalType: "use kube.types.Quantity, str or float",
+    }
+)
 _INT64_LIMITS: Final = (-(2**63), 2**63 - 1)
 
 

@@ -7,7 +7,9 @@ version 5.
 
 from collections.abc import AsyncGenerator, Iterator
 from contextlib import asynccontextmanager, suppress
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+lazy from aiohttp import ClientWebSocketResponse
 
 from kube.apimachinery import errors, serializer
 from kube.apimachinery.meta.v1 import Status
@@ -18,9 +20,6 @@ from kube.client.errors import ConnectionFailedError
 from kube.client.http.codec import HTTPRequest
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import ApiRequest
-
-if TYPE_CHECKING:
-    from aiohttp import ClientWebSocketResponse
 
 _V4: Final = "v4.channel.k8s.io"
 _V5: Final = "v5.channel.k8s.io"
@@ -47,7 +46,7 @@ class HTTPPodStreams:
     @asynccontextmanager
     async def _connect(
         self, request: ApiRequest, protocols: tuple[str, ...]
-    ) -> "AsyncGenerator[ClientWebSocketResponse]":
+    ) -> AsyncGenerator[ClientWebSocketResponse]:
         outgoing = _encode_stream_request(request)
         async with (
             self._transport,
@@ -119,7 +118,7 @@ def _encode_query(options: Any) -> Iterator[tuple[str, str]]:
                 yield name, "true" if each is True else str(each)
 
 
-async def _send_stdin(socket: "ClientWebSocketResponse", data: bytes) -> None:
+async def _send_stdin(socket: ClientWebSocketResponse, data: bytes) -> None:
     with suppress(OSError):  # the command may exit without reading all input
         for start in range(0, len(data), _CHUNK_SIZE):
             await socket.send_bytes(b"\x00" + data[start : start + _CHUNK_SIZE])

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from functools import cache, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, NoReturn, get_args
+from typing import NoReturn, get_args
 
 from msgspec.structs import replace
 
@@ -29,9 +29,7 @@ from kube.cri.programs.rules import Interface, split_app
 from kube.sdk.programs.entry_point import load_entry_point
 from kube.sdk.programs.interpreter import prepare_interpreter
 from kube.sdk.programs.program import PodProgram, connect_over_https, require_token
-
-if TYPE_CHECKING:
-    from kube.sdk.client import Client
+lazy from kube.sdk.client import Client
 
 
 def run_program(target: str, args: Sequence[str]) -> NoReturn:
@@ -139,7 +137,7 @@ def _build_context(args: Sequence[str]) -> ContainerContext:
     return context
 
 
-def _connect(context: ContainerContext) -> "Client":
+def _connect(context: ContainerContext) -> Client:
     if CONTROL_VARIABLE in context.environment:  # the pod's kubeconfig would make it an anonymous user
         require_token(context)
     return connect_over_https(context)

@@ -17,7 +17,7 @@ from kube.sdk.programs.interfaces import adapt_application, guess_interface, tak
 from kube.sdk.programs.program import PodProgram
 from kube.sdk.programs.serving import accepts_arguments
 
-_ARGUMENT_COUNTS: Final = {"coroutine": 1, "asgi2": 1, "wsgi": 2, "asgi": 3}
+_ARGUMENT_COUNTS: Final = frozendict({"coroutine": 1, "asgi2": 1, "wsgi": 2, "asgi": 3})
 _GUESS_NOTE: Final = (
     "It was called with the pod, like a coroutine function. If it is an application, set interface in its rule "
     "to wsgi, asgi, asgi2 or aiohttp. If it is a factory, write its call, as in main:create_app()."

@@ -150,8 +150,10 @@ def _check_shell_command(_: PodAccess, command: str | bytes) -> None:
         )
 
 
-_HANDLERS: Final[Mapping[str, Callable[..., None]]] = {
-    "open": _check_file,
-    "subprocess.Popen": _redirect_subprocess,
-    "os.system": _check_shell_command,
-}
+_HANDLERS: Final[Mapping[str, Callable[..., None]]] = frozendict(
+    {
+        "open": _check_file,
+        "subprocess.Popen": _redirect_subprocess,
+        "os.system": _check_shell_command,
+    }
+)

@@ -4,35 +4,23 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path, PurePath
-from typing import TYPE_CHECKING
 
-from kube.base.on_demand import LazyModule
 from kube.client.errors import KubeconfigError
-
-if TYPE_CHECKING:
-    from kube.cri.programs import network
-    from kube.cri.programs.context import ContainerContext
-    from kube.cri.programs.processes import launcher
-    from kube.sdk import client as clients
-    from kube.sdk.client import Client
-    from kube.sdk.programs import host_clusters, serving
-    from kube.sdk.programs import logger as loggers
-else:
-    # Every cluster imports this module.
-    clients = LazyModule("kube.sdk.client")
-    host_clusters = LazyModule("kube.sdk.programs.host_clusters")
-    launcher = LazyModule("kube.cri.programs.processes.launcher")
-    loggers = LazyModule("kube.sdk.programs.logger")
-    network = LazyModule("kube.cri.programs.network")
-    serving = LazyModule("kube.sdk.programs.serving")
+lazy from kube.cri.programs import network
+lazy from kube.cri.programs.context import ContainerContext
+lazy from kube.cri.programs.processes import launcher
+lazy from kube.sdk import client as clients
+lazy from kube.sdk.client import Client
+lazy from kube.sdk.programs import host_clusters, serving
+lazy from kube.sdk.programs import logger as loggers
 
 
-def connect_over_https(context: "ContainerContext") -> "Client":
+def connect_over_https(context: ContainerContext) -> Client:
     """Uses the pod's kubeconfig. A real container has none, and gets the in-cluster configuration."""
     return clients.Client.from_kubeconfig(context.environment.get("KUBECONFIG"))
 
 
-def require_token(context: "ContainerContext") -> Path:
+def require_token(context: ContainerContext) -> Path:
     """Returns the file with the token of a pod on a simulated node. Raises KubeconfigError."""
     try:
         return context.path(f"{launcher.ACCOUNT_PATH}/token")
@@ -49,8 +37,8 @@ class PodProgram:
 
     def __init__(
         self,
-        context: "ContainerContext",
-        connect: "Callable[[ContainerContext], Client]" = connect_over_https,
+        context: ContainerContext,
+        connect: Callable[[ContainerContext], Client] = connect_over_https,
     ) -> None:
         self.launch = context.launch
         """The callbacks for launching the pod's process. They are not part of the public API and may change."""
@@ -97,7 +85,7 @@ class PodProgram:
         return loggers.create_logger(self.name, self._context.write_log)
 
     @cached_property
-    def client(self) -> "Client":
+    def client(self) -> Client:
         """A client with the pod's service account and namespace. It is closed when the container exits.
         Raises KubeconfigError if the pod has no service account token.
         """
@@ -123,7 +111,7 @@ class PodProgram:
 
 
 def enter_shared_process(
-    context: "ContainerContext", connect: "Callable[[ContainerContext], Client]" = connect_over_https
+    context: ContainerContext, connect: Callable[[ContainerContext], Client] = connect_over_https
 ) -> PodProgram:
     """Prepares the current task for a coroutine that shares its process with the host program."""
     host_clusters.enter_pod(context, connect)

@@ -7,9 +7,13 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from typing import Any, Final
 
+lazy import uvicorn
+lazy from aiohttp import web
+
 from kube.base.acceptor import close_servers
 from kube.base.process.forks import close_in_forks, close_listeners_in_forks
 from kube.base.unpatched import asyncio
+lazy from kube.sdk.programs.wsgi import WSGIAdapter
 
 _DRAIN_SECONDS: Final = 24 * 3600.0
 """The pod's grace period limits the wait for requests, so the server's own limit must not come first."""
@@ -32,8 +36,6 @@ async def serve(
     elif accepts_arguments(app, 3):
         await _serve_asgi(app, address, logger, is_killed)
     elif accepts_arguments(app, 2):
-        from kube.sdk.programs.wsgi import WSGIAdapter  # noqa: PLC0415  # lazy import: only WSGI needs it
-
         if owns_process:
             logging.getLogger("uvicorn.access").disabled = True
         with closing(WSGIAdapter(app, threads)) as adapter:
@@ -66,8 +68,6 @@ async def _serve_aiohttp(
     is_killed: Callable[[], bool],
     access_log: logging.Logger | None,
 ) -> None:
-    from aiohttp import web  # noqa: PLC0415  # lazy import: an ASGI application does not need it
-
     runner = web.AppRunner(app, logger=logger, access_log=access_log, shutdown_timeout=_DRAIN_SECONDS)
     await runner.setup()
     server = runner.server
@@ -194,8 +194,6 @@ async def _respond_with_error(send: Any) -> None:
 
 
 def _create_uvicorn_server(app: Any, address: tuple[str, int]) -> Any:
-    import uvicorn  # noqa: PLC0415  # lazy import: an aiohttp application does not need it
-
     # Every client of a Service is 127.0.0.1, whose X-Forwarded-For header uvicorn would trust.
     config = uvicorn.Config(app, *address, log_config=None, proxy_headers=False, backlog=_BACKLOG)
     server: Any = uvicorn.Server(config)

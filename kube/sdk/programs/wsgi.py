@@ -46,7 +46,7 @@ class WSGIAdapter:
         if exchange.error is not None:
             raise exchange.error
 
-    def _respond(self, environ: Any, start_response: Any) -> "_Body":
+    def _respond(self, environ: Any, start_response: Any) -> _Body:
         """Runs in a thread."""
         environ["wsgi.input_terminated"] = True  # otherwise, frameworks ignore a body without a length
         response = _Response(start_response, environ["asgi.scope"][_EXCHANGE])

@@ -33,7 +33,7 @@ class CallHistory:
         self.writes: deque[Write] = deque(maxlen=_MAX_ENTRIES)
         self.creations: deque[Write] = deque(maxlen=_MAX_ENTRIES)
 
-    def wrap(self, transport: Transport) -> "CallHistory":
+    def wrap(self, transport: Transport) -> CallHistory:
         """Returns a transport that records the requests to another one in this history."""
         other = copy(self)
         other._inner = transport  # noqa: SLF001  # another instance of this class

@@ -7,10 +7,12 @@ from typing import Any, Final, NamedTuple
 from kube.client.kinds import Kind, get_api_version_and_kind, get_user_class
 from kube.sdk.webhooks.webhook import Admission, Conversion
 
-CONFIGURATION_KINDS: Final = {
-    "mutate": "MutatingWebhookConfiguration",
-    "validate": "ValidatingWebhookConfiguration",
-}
+CONFIGURATION_KINDS: Final = frozendict(
+    {
+        "mutate": "MutatingWebhookConfiguration",
+        "validate": "ValidatingWebhookConfiguration",
+    }
+)
 
 
 class WebhookRoute(NamedTuple):

@@ -9,17 +9,19 @@ from kube.apimachinery.labels import parse_label_selector
 from kube.base.arguments import explain_unknown_arguments
 from kube.base.durations import Span, parse_positive_duration
 from kube.client.keys import HasMetadata
-from kube.client.kinds import Kind, T, get_api_version_and_kind, is_user_class
+from kube.client.kinds import Kind, get_api_version_and_kind, is_user_class
 from kube.client.typed import Selector, build_request_options
 
 _OPTIONAL_PARAMETERS: Final = ("old", "client", "request", "warnings")
 _MAX_TIMEOUT_SECONDS: Final = 30
-_SELECTOR_OPERATORS: Final = {
-    **dict.fromkeys(("=", "==", "in"), "In"),
-    **dict.fromkeys(("!=", "notin"), "NotIn"),
-    "exists": "Exists",
-    "!": "DoesNotExist",
-}
+_SELECTOR_OPERATORS: Final = frozendict(
+    {
+        **dict.fromkeys(("=", "==", "in"), "In"),
+        **dict.fromkeys(("!=", "notin"), "NotIn"),
+        "exists": "Exists",
+        "!": "DoesNotExist",
+    }
+)
 
 
 class Admission(NamedTuple):

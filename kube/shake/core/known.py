@@ -13,28 +13,32 @@ KnownFindings = dict[str, list[DifferenceKey | str]]
 unrelated bugs often have the same difference, such as a failing test. Older files contain sentences.
 """
 
-_LEGACY_SENTENCE_BY_TYPE: Final = {
-    "missing": "{ref} is missing",
-    "left-over": "{ref} is left over",
-    "stuck": "{ref} is stuck in deletion",
-    "field": "{ref} differs in {subject}",
-    "recreated": "{ref} was deleted and created again",
-    "deleted": "{ref} was deleted by the operator",
-    "not-deleted": "{ref} was not deleted",
-    "rbac": "RBAC refuses to let the operator {subject}",
-    "test-fails": "the test fails",
-    "test-hangs": "the test does not end",
-    "test-gives-up": "the test gives up while a state is hidden",
-    "never-settles": "the cluster never settles",
-    "operator-ends": "the operator ends",
-    "no-connection": "the operator does not connect",
-}
+_LEGACY_SENTENCE_BY_TYPE: Final = frozendict(
+    {
+        "missing": "{ref} is missing",
+        "left-over": "{ref} is left over",
+        "stuck": "{ref} is stuck in deletion",
+        "field": "{ref} differs in {subject}",
+        "recreated": "{ref} was deleted and created again",
+        "deleted": "{ref} was deleted by the operator",
+        "not-deleted": "{ref} was not deleted",
+        "rbac": "RBAC refuses to let the operator {subject}",
+        "test-fails": "the test fails",
+        "test-hangs": "the test does not end",
+        "test-gives-up": "the test gives up while a state is hidden",
+        "never-settles": "the cluster never settles",
+        "operator-ends": "the operator ends",
+        "no-connection": "the operator does not connect",
+    }
+)
 """The sentences of older files. They are a file format, so they must not follow changes of the report's wording."""
-_LEGACY_PREFIX_BY_STEP: Final = {
-    "": "",
-    "change": "unlike a fresh object: ",
-    "revert": "after taking it back: ",
-}
+_LEGACY_PREFIX_BY_STEP: Final = frozendict(
+    {
+        "": "",
+        "change": "unlike a fresh object: ",
+        "revert": "after taking it back: ",
+    }
+)
 
 
 def parse_known_findings(content: bytes) -> KnownFindings:

@@ -188,13 +188,15 @@ def _job_ttl_or_retry_delay_seconds(_metadata: Json, spec: Json, status: Json) -
 
 
 _BUILT_IN_API_VERSIONS: Final = ("v1", "apps/v1", "batch/v1")
-_DELAY_ESTIMATOR_BY_KIND: Final = {
-    "Pod": _pending_pod_delay,
-    "Job": _job_ttl_or_retry_delay_seconds,
-    **dict.fromkeys(
-        ("ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet"), _pending_workload_delay
-    ),
-}
+_DELAY_ESTIMATOR_BY_KIND: Final = frozendict(
+    {
+        "Pod": _pending_pod_delay,
+        "Job": _job_ttl_or_retry_delay_seconds,
+        **dict.fromkeys(
+            ("ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet"), _pending_workload_delay
+        ),
+    }
+)
 """Maps each kind to a function that returns the delay in seconds that an object is waiting out (such as
 minReadySeconds), or None if the object is not waiting.
 """

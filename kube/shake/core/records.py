@@ -114,7 +114,7 @@ class RecordedRun(Struct, frozen=True, kw_only=True):
     pace: OperatorTiming = OperatorTiming()
     objects: frozenset[tuple[ObjectRef, bytes]] = frozenset()
     """The final cluster state, with each object as JSON."""
-    checkpoints: tuple["RecordedRun", ...] = ()
+    checkpoints: tuple[RecordedRun, ...] = ()
     """A copy of the run from before each of the test's cleanups, which could erase evidence."""
     is_complete: bool = True
     """False if the run stopped before the test finished, because of a failure or of differences at a checkpoint."""
@@ -160,6 +160,6 @@ class RecordedRun(Struct, frozen=True, kw_only=True):
     """The tail of the operator's output."""
 
     @property
-    def states(self) -> tuple["RecordedRun", ...]:
+    def states(self) -> tuple[RecordedRun, ...]:
         """The run at each checkpoint and at its end."""
         return (*self.checkpoints, self)

@@ -12,19 +12,15 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from kube.base.on_demand import LazyModule
 from kube.simulation.network.findings import REAL_TIME_ADVICE, Findings
 from kube.simulation.network.options import read_options
+lazy from kube.simulation.network import pods, stack
+lazy from kube.simulation.network.hosts import SimulatedProcess
+lazy from kube.simulation.network.tcp import ConnectedSocket
 
 if TYPE_CHECKING:
-    from kube.simulation.network import pods, stack
-    from kube.simulation.network.hosts import SimulatedProcess
-    from kube.simulation.network.tcp import ConnectedSocket
-
     _SocketTransport = Any
 else:
-    pods = LazyModule("kube.simulation.network.pods")
-    stack = LazyModule("kube.simulation.network.stack")
     _SocketTransport = selector_events._SelectorSocketTransport  # noqa: SLF001  # an event loop creates transports
 
 
@@ -48,9 +44,9 @@ class _PollableSocket(trsock.TransportSocket):
     """
 
     __slots__ = ("_loop",)
-    _sock: "ConnectedSocket"
+    _sock: ConnectedSocket
 
-    def __init__(self, sock: Any, loop: "InMemoryNetworkLoop") -> None:
+    def __init__(self, sock: Any, loop: InMemoryNetworkLoop) -> None:
         super().__init__(sock)
         self._loop = loop
 
@@ -100,7 +96,7 @@ class InMemoryNetworkLoop(selector_events.BaseSelectorEventLoop):
         self._real_sockets = ExitStack()
 
     @cached_property
-    def network(self) -> "stack.NetworkStack":
+    def network(self) -> stack.NetworkStack:
         """The network is created at its first use, so that other runs don't pay for it."""
         self._has_network = True
         if self.get_task_factory() is None:
@@ -114,7 +110,7 @@ class InMemoryNetworkLoop(selector_events.BaseSelectorEventLoop):
         """A real socket that never becomes readable, because it has no address."""
         return self._real_sockets.enter_context(socket.socket(type=socket.SOCK_DGRAM))
 
-    def create_pod_network(self, *arguments: Any) -> "pods.VirtualPodNetwork":
+    def create_pod_network(self, *arguments: Any) -> pods.VirtualPodNetwork:
         """Called by a ``Cluster`` with programs, which is in a lower layer and can't import this package."""
         return pods.VirtualPodNetwork(self.network, *arguments)
 
@@ -216,7 +212,7 @@ class InMemoryNetworkLoop(selector_events.BaseSelectorEventLoop):
         if not is_tcp(sock):
             raise self.findings.refuse("a UDP or Unix socket", f"use TCP, or {REAL_TIME_ADVICE}")
 
-    async def _connect(self, host: str | bytes | None, port: int | str | None) -> "ConnectedSocket":
+    async def _connect(self, host: str | bytes | None, port: int | str | None) -> ConnectedSocket:
         number = _parse_port(port)
         *others, last = await self.network.resolve(_decode(host or stack.LOOPBACK))
         for ip in others:

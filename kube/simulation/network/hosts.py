@@ -7,16 +7,14 @@ import re
 import signal
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextvars import copy_context
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.base.process.exit_codes import KILLED_EXIT_CODE
 from kube.base.running_test import report_error
 from kube.simulation.network.timeline import DeliveryTimeline
-
-if TYPE_CHECKING:
-    from kube.cri.streaming import ContainerLog
+lazy from kube.cri.streaming import ContainerLog
 
 Address = tuple[str, int]
 
@@ -70,7 +68,7 @@ class SimulatedProcess:
         host: SimulatedHost,
         name: str,
         timeline: DeliveryTimeline,
-        ended: list["SimulatedProcess"],
+        ended: list[SimulatedProcess],
         *,
         number: int,
         start_delay: float,
@@ -102,7 +100,7 @@ class SimulatedProcess:
         self._frozen_tasks: list[asyncio.Task[Any]] = []
         """Keeps the tasks from the garbage collector, which would run their ``finally`` blocks."""
 
-    async def run(self, function: Callable[[], Awaitable[int]], log: "ContainerLog") -> int:
+    async def run(self, function: Callable[[], Awaitable[int]], log: ContainerLog) -> int:
         """Runs the container's main coroutine, and returns its exit code.
         A cancellation stands for SIGTERM. Unless the process has a handler for that, its coroutine is cancelled.
         """
@@ -126,7 +124,7 @@ class SimulatedProcess:
             return self.exit_code
         return main.result() if main.done() else KILLED_EXIT_CODE
 
-    async def _run_until_exit(self, function: Callable[[], Awaitable[int]], log: "ContainerLog") -> int:
+    async def _run_until_exit(self, function: Callable[[], Awaitable[int]], log: ContainerLog) -> int:
         code = 0
         try:
             if self._start_delay:
@@ -184,7 +182,7 @@ class SimulatedProcess:
         self._end_event.set()
 
 
-def _find_cause(log: "ContainerLog") -> str:
+def _find_cause(log: ContainerLog) -> str:
     """Returns the exception that the log ends with, on one line, or else the log's last line."""
     lines = [log.read_line(index) for index in log.available_line_range()[-_SEARCHED_LOG_LINES:]]
     if not lines:

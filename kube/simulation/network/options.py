@@ -9,12 +9,14 @@ from kube.simulation.network.findings import REAL_TIME_ADVICE, Findings
 Option = tuple[int, int]
 """A level and a number."""
 
-_LEVELS: Final = {
-    "SO": socket.SOL_SOCKET,
-    "TCP": socket.IPPROTO_TCP,
-    "IP": socket.IPPROTO_IP,
-    "IPV6": socket.IPPROTO_IPV6,
-}
+_LEVELS: Final = frozendict(
+    {
+        "SO": socket.SOL_SOCKET,
+        "TCP": socket.IPPROTO_TCP,
+        "IP": socket.IPPROTO_IP,
+        "IPV6": socket.IPPROTO_IPV6,
+    }
+)
 
 
 def _find_option(name: str) -> Option:

@@ -35,7 +35,9 @@ OUTSIDE_ADVICE: Final = (
     f"which pods reach as {TEST_HOST_NAME}"
 )
 _TEST_HOST_IP: Final = "198.51.100.1"
-_IPV4_EQUIVALENTS: Final = {"": ANY_ADDRESS, "::": ANY_ADDRESS, "::1": LOOPBACK, "localhost": LOOPBACK}
+_IPV4_EQUIVALENTS: Final = frozendict(
+    {"": ANY_ADDRESS, "::": ANY_ADDRESS, "::1": LOOPBACK, "localhost": LOOPBACK}
+)
 _FIRST_DESCRIPTOR: Final = 1 << 30
 """No real file has such a descriptor, so a system call that is given one fails."""
 _SYN_TIMEOUTS: Final = (1, 2, 4, 8, 16, 32, 64)

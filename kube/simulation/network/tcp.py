@@ -53,7 +53,7 @@ class Kernel(Protocol):
     loop: asyncio.AbstractEventLoop
     context: Context
     """The context of the network's own timers, which must outlive the process that started them."""
-    sockets: dict[int, "MemorySocket"]
+    sockets: dict[int, MemorySocket]
     findings: Findings
 
     def allocate_descriptor(self) -> int: ...
@@ -168,7 +168,7 @@ class ConnectedSocket(MemorySocket):
         process: SimulatedProcess,
         addresses: tuple[Address, Address],
         path: TcpPath,
-        client: "ConnectedSocket | None" = None,
+        client: ConnectedSocket | None = None,
     ) -> None:
         """``addresses`` are the local and the remote address. The server's end is given the ``client``."""
         super().__init__(kernel, process, addresses[0])

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 _SERVER: Final = re.compile(r"\b(gunicorn|uvicorn|hypercorn|granian|uwsgi|waitress|fastapi|litestar|sanic)\b")
-_DEFAULT_THREADS: Final = {"gunicorn": "1", "uwsgi": "1", "waitress": "4"}
+_DEFAULT_THREADS: Final = frozendict({"gunicorn": "1", "uwsgi": "1", "waitress": "4"})
 """The threads of each worker of a WSGI server."""
 
 

@@ -17,15 +17,6 @@ _IGNORED: Final[WeakSet[Any]] = WeakSet()
 """The real locks that are inside a ``Lock``, or in no variable that could be changed."""
 
 
-def _is_held(real: Any) -> bool:
-    if type(real) is _thread.LockType:
-        return real.locked()
-    if real._is_owned() or not real.acquire(False):  # noqa: SLF001  # an RLock has no locked() before Python 3.14
-        return True
-    real.release()
-    return False
-
-
 def _is_called_by_application(loop: PatchedLoop) -> bool:
     """A shared library takes some locks only in the first run, so a switch there would break replays."""
     frame = sys._getframe(1)  # noqa: SLF001  # a documented function
@@ -54,7 +45,7 @@ class Lock:
         if SCOPE.thread is not None and _is_called_by_application(loop):
             loop.offer_switch()
         while not real.acquire(False):
-            if not loop.wait_until(lambda: not _is_held(real), None if timeout < 0 else timeout):
+            if not loop.wait_until(lambda: not real.locked(), None if timeout < 0 else timeout):
                 return False
         return True
 
@@ -94,14 +85,10 @@ class EarlierLocks:
 
     def wrap_held_locks(self) -> None:
         if self._locks is None:
-            # Before Python 3.13, each thread holds a lock for as long as it lives.
-            _IGNORED.update(
-                filter(None, [getattr(each, "_tstate_lock", None) for each in threading.enumerate()])
-            )
             found = gc.get_referrers(*_REAL_TYPES)
             self._locks = {each for each in found if type(each) in _REAL_TYPES and each not in _IGNORED}
             del found
-        if held := set(filter(_is_held, self._locks)):
+        if held := {each for each in self._locks if each.locked()}:
             self._locks -= held
             references = find_references(held)
             for real in held:

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from kube.simulation.patches.ownership import FreshCode, get_module_name, is_infrastructure
 
-_MISSING: Final = object()
+_MISSING: Final = sentinel("_MISSING")
 _IMMUTABLE_TYPE: Final = 1 << 8
 """CPython's ``Py_TPFLAGS_IMMUTABLETYPE``."""
 

@@ -13,9 +13,11 @@ from kube.simulation.patches.imports import IS_SHARED_IMPORT
 from kube.simulation.patches.process import only_in_containers
 from kube.simulation.patches.settings import get_settings
 
-_SET_IDS: Final = {"set": ("res",), "sete": ("e",), "setre": ("r", "es"), "setres": ("r", "e", "s")}
+_SET_IDS: Final = frozendict(
+    {"set": ("res",), "sete": ("e",), "setre": ("r", "es"), "setres": ("r", "e", "s")}
+)
 """For the prefix of each function, which of the real, effective and saved ID each argument sets."""
-_GET_IDS: Final = {"get": "r", "gete": "e"}
+_GET_IDS: Final = frozendict({"get": "r", "gete": "e"})
 _UNCHANGED: Final = -1
 _PRIO_PROCESS: Final = 0
 

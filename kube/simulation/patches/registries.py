@@ -8,16 +8,18 @@ from typing import Any, Final
 
 from kube.simulation.patches.ownership import FreshCode
 
-_REGISTRIES: Final = {
-    "copyreg.pickle": "copyreg:dispatch_table",
-    "csv.register_dialect": "_csv:_dialects",
-    "logging.addLevelName": "logging:_levelToName logging:_nameToLevel",
-    "mimetypes.add_type": "mimetypes:types_map mimetypes:common_types",
-    "sqlite3.register_adapter": "sqlite3:adapters",
-    "sqlite3.register_converter": "sqlite3:converters",
-}
+_REGISTRIES: Final = frozendict(
+    {
+        "copyreg.pickle": "copyreg:dispatch_table",
+        "csv.register_dialect": "_csv:_dialects",
+        "logging.addLevelName": "logging:_levelToName logging:_nameToLevel",
+        "mimetypes.add_type": "mimetypes:types_map mimetypes:common_types",
+        "sqlite3.register_adapter": "sqlite3:adapters",
+        "sqlite3.register_converter": "sqlite3:converters",
+    }
+)
 """The tables that each function fills. New entries stay unless fresh code has added them."""
-_UVICORN_LEVEL: Final = {5: "TRACE", "TRACE": 5}
+_UVICORN_LEVEL: Final = frozendict({5: "TRACE", "TRACE": 5})
 """The server of every ASGI and WSGI application adds this."""
 
 _Tables = dict[tuple[str, str], Any]

@@ -26,17 +26,19 @@ from kube.simulation.patches.ownership import FreshCode, get_module_name
 from kube.simulation.patches.registries import Registries
 from kube.simulation.scope import SCOPE
 
-_VARIABLES: Final = {
-    "sys": "stdin stdout stderr excepthook unraisablehook displayhook breakpointhook dont_write_bytecode",
-    "threading": "excepthook",
-    "warnings": "showwarning formatwarning",
-    "logging": "raiseExceptions lastResort _loggerClass _logRecordFactory _warnings_showwarning",
-    "logging:Formatter": "converter default_time_format default_msec_format",
-    "decimal:DefaultContext": "prec rounding",
-    "ssl": "_create_default_https_context",
-    "http.client": "_MAXHEADERS _MAXLINE",
-    "http.client:HTTPConnection": "debuglevel",
-}
+_VARIABLES: Final = frozendict(
+    {
+        "sys": "stdin stdout stderr excepthook unraisablehook displayhook breakpointhook dont_write_bytecode",
+        "threading": "excepthook",
+        "warnings": "showwarning formatwarning",
+        "logging": "raiseExceptions lastResort _loggerClass _logRecordFactory _warnings_showwarning",
+        "logging:Formatter": "converter default_time_format default_msec_format",
+        "decimal:DefaultContext": "prec rounding",
+        "ssl": "_create_default_https_context",
+        "http.client": "_MAXHEADERS _MAXLINE",
+        "http.client:HTTPConnection": "debuglevel",
+    }
+)
 _FUNCTIONS: Final = (
     ("sys", "getrecursionlimit", "setrecursionlimit"),
     ("sys", "getswitchinterval", "setswitchinterval"),
@@ -49,7 +51,9 @@ _FUNCTIONS: Final = (
 )
 _IMPORT_HOOKS: Final = ("sys.meta_path", "sys.path_hooks")
 _DEBUGGERS: Final = ("bdb", "pdb", "pydevd", "_pydevd")
-_NEW_LOGGER: Final = {"level": 0, "disabled": False, "propagate": True, "handlers": [], "filters": []}
+_NEW_LOGGER: Final = frozendict(
+    {"level": 0, "disabled": False, "propagate": True, "handlers": [], "filters": []}
+)
 _SIGNALS: Final = [
     each
     for each in signal.Signals

@@ -21,25 +21,29 @@ from kube.simulation.patches.libraries import SAFE, is_installed, is_separable
 from kube.simulation.patches.private_modules import PrivateModules
 from kube.simulation.scope import is_user_file
 
-_STATEFUL_NAMES: Final = {
-    "yaml": {
-        "add_constructor",
-        "add_multi_constructor",
-        "add_representer",
-        "add_implicit_resolver",
-        "YAMLObject",
-    },
-}
+_STATEFUL_NAMES: Final = frozendict(
+    {
+        "yaml": {
+            "add_constructor",
+            "add_multi_constructor",
+            "add_representer",
+            "add_implicit_resolver",
+            "YAMLObject",
+        },
+    }
+)
 """These libraries count only if the code uses one of the names, because most programs leave no state in them."""
 _SEPARABLE_THOUGH_COMPILED: Final = frozenset({"yaml"})
-_INSEPARABLE: Final = {
-    "fcntl": "a container that has ended keeps its file locks",
-    "filelock": "a container that has ended keeps its file locks",
-    "numpy.random": "containers share its global generator, which does not follow the seed",
-    "scipy.stats": "containers share NumPy's global generator, which does not follow the seed",
-    "sentry_sdk": "containers share the hooks that it adds to other libraries",
-    "sse_starlette": "its streams do not end when their container gets SIGTERM",
-}
+_INSEPARABLE: Final = frozendict(
+    {
+        "fcntl": "a container that has ended keeps its file locks",
+        "filelock": "a container that has ended keeps its file locks",
+        "numpy.random": "containers share its global generator, which does not follow the seed",
+        "scipy.stats": "containers share NumPy's global generator, which does not follow the seed",
+        "sentry_sdk": "containers share the hooks that it adds to other libraries",
+        "sse_starlette": "its streams do not end when their container gets SIGTERM",
+    }
+)
 """A submodule counts if it is loaded, and a container's code imports its package."""
 _IMPORTED: Final[dict[tuple[str, str], Mapping[str, str]]] = {}
 """The environment variables with which each application was last imported successfully."""

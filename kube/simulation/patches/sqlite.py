@@ -7,19 +7,16 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
+lazy import sqlite3  # Python can be built without it
 
 from kube.base.cache import memoize
-from kube.base.on_demand import LazyModule
 from kube.simulation.network.hosts import SimulatedProcess
 from kube.simulation.patches.loop import get_process
 from kube.simulation.scope import SCOPE
 
 if TYPE_CHECKING:
-    import sqlite3
-
     _Base = Any
 else:
-    sqlite3 = LazyModule("sqlite3")  # Python can be built without it
     _Base = object
 
 _PROBE_MILLISECONDS: Final = 2

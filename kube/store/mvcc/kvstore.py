@@ -442,13 +442,13 @@ class KVStore:
         )
 
     @classmethod
-    def restore(cls, snapshot: KVSnapshot) -> "KVStore":
+    def restore(cls, snapshot: KVSnapshot) -> KVStore:
         return run_to_completion(
             cls.restore_incrementally(snapshot, len(snapshot.bases) + len(snapshot.changes) + 1)
         )
 
     @classmethod
-    def restore_incrementally(cls, snapshot: KVSnapshot, portion: int) -> Generator[None, None, "KVStore"]:
+    def restore_incrementally(cls, snapshot: KVSnapshot, portion: int) -> Generator[None, None, KVStore]:
         """An incremental version of ``restore`` that yields after every ``portion`` key-value pairs and
         returns the store.
         """

@@ -13,7 +13,7 @@ class _PrefixNode[T]:
 
     __slots__ = ("items", "parent", "prefix")
 
-    def __init__(self, prefix: bytes, parent: "_PrefixNode[T] | None") -> None:
+    def __init__(self, prefix: bytes, parent: _PrefixNode[T] | None) -> None:
         self.prefix = prefix
         self.parent = parent
         self.items: dict[T, None] = {}

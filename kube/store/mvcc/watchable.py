@@ -43,16 +43,16 @@ class _WatchGroup(Struct, eq=False):
     floor: int
     """The watches' start revision if that is in the future, and 0 otherwise."""
     patient: bool
-    watches: "dict[RangeWatcher, None]" = {}
+    watches: dict[RangeWatcher, None] = {}
     pending: list[Event] = []
     """The events collected for the next batch."""
     batch: WatchBatch | None = None
     """The events being delivered. A large group is served in several steps."""
-    unserved: "list[RangeWatcher]" = []
+    unserved: list[RangeWatcher] = []
     """The watches that have not received ``batch`` yet."""
 
     @property
-    def group_key(self) -> "_GroupName":
+    def group_key(self) -> _GroupName:
         return self.key, self.range_end, self.unwanted, self.floor, self.patient
 
 

@@ -68,7 +68,7 @@ class StoreMetadataFile(msgspec.Struct, frozen=True):
     format: int = codec.FORMAT
     crc: int = 0
 
-    def with_crc(self) -> "StoreMetadataFile":
+    def with_crc(self) -> StoreMetadataFile:
         """Returns a copy with the correct CRC."""
         bare = msgspec.structs.replace(self, crc=0)
         return msgspec.structs.replace(self, crc=zlib.crc32(msgspec.json.encode(bare)))

@@ -103,7 +103,7 @@ class Wal:
         self._mark = _open_synced_offset_file(site.disk)
 
     @classmethod
-    def create(cls, site: WalSettings, segment: Segment, hard_state: HardState) -> "Wal":
+    def create(cls, site: WalSettings, segment: Segment, hard_state: HardState) -> Wal:
         """Creates a log that starts with ``segment``. This call blocks."""
         file, end, salt = _create_segment(site, segment, hard_state)
         return cls(site, [segment], file, end=end, salt=salt)

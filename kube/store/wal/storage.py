@@ -125,7 +125,7 @@ class WalStorage(MemoryStorage):
         rng: random.Random,
         snapshot: RaftSnapshot,
         options: StorageOptions | None = None,
-    ) -> "WalStorage":
+    ) -> WalStorage:
         """Creates the on-disk storage of a new Raft member, with ``snapshot`` as its initial state. This call
         blocks.
 
@@ -155,7 +155,7 @@ class WalStorage(MemoryStorage):
         rng: random.Random,
         options: StorageOptions | None = None,
         sharing: InternPool | None = None,
-    ) -> "WalStorage":
+    ) -> WalStorage:
         """Opens an existing member's storage. This call blocks. Raises DirectoryLockedError or any error of
         ``recover_wal_and_snapshot``.
         """
@@ -170,7 +170,7 @@ class WalStorage(MemoryStorage):
             raise
         return cls(disk, identity, options, snapshot=snapshot, tail=tail, wal=wal)
 
-    def reopen(self, rng: random.Random) -> "WalStorage":
+    def reopen(self, rng: random.Random) -> WalStorage:
         """Closes this failed storage and returns a new one read from disk. This call blocks and raises the
         same errors as ``open``.
         """

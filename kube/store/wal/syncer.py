@@ -4,18 +4,16 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 from queue import SimpleQueue
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from kube.base.concurrency.offload import wait_for_thread
 from kube.base.unpatched import asyncio
-
-T = TypeVar("T")
 
 
 class Syncer(Protocol):
     """Runs blocking functions one at a time, in submission order."""
 
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         """Runs ``work`` and returns its result or raises its exception.
 
         Work that has started always runs to completion, even if the caller is cancelled.
@@ -28,7 +26,7 @@ class InlineIoExecutor:
     requests are served.
     """
 
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         return work()
 
 
@@ -68,7 +66,7 @@ class ThreadedIoExecutor:
         self._queue: SimpleQueue[_BlockingIoJob | None] = SimpleQueue()
         self._thread: threading.Thread | None = None
 
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         if self._thread is None:
             self._thread = threading.Thread(
                 target=_run_worker, args=(self._queue,), name=self._name, daemon=True
@@ -87,7 +85,7 @@ class ThreadedIoExecutor:
             self._thread = None
 
 
-def _run_worker(queue: "SimpleQueue[_BlockingIoJob | None]") -> None:
+def _run_worker(queue: SimpleQueue[_BlockingIoJob | None]) -> None:
     while (job := queue.get()) is not None:
         job.run()
         with suppress(RuntimeError):  # the loop is closed, so no caller is waiting

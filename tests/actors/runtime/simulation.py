@@ -58,7 +58,7 @@ class Letter:
 
 @dataclass(eq=False)
 class Tick:
-    owner: "Probe"
+    owner: Probe
     is_cancelled: bool = False
     number: int = -1
 

@@ -233,10 +233,10 @@ class Decoder:
             if byte < 0x80:
                 return value, at
 
-    def every(self, field: int) -> list["Decoder"]:
+    def every(self, field: int) -> list[Decoder]:
         return [Decoder(value) for value in self.fields.get(field, [])]
 
-    def one(self, field: int) -> "Decoder":
+    def one(self, field: int) -> Decoder:
         (value,) = self.fields[field]
         return Decoder(value)
 

@@ -20,7 +20,7 @@ class Questions:
         self.asked.append(context)
         return True
 
-    async def readers(self, count: int, sweeps: int = 4) -> list["asyncio.Future[Any]"]:
+    async def readers(self, count: int, sweeps: int = 4) -> list[asyncio.Future[Any]]:
         made = [asyncio.ensure_future(self.reads.wait_for_read_index(sweeps)) for _ in range(count)]
         await turns()
         return made

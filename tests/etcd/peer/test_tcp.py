@@ -78,7 +78,7 @@ class Node:
     def _remove(self) -> None:
         self.removed = True
 
-    async def listen(self) -> "Node":
+    async def listen(self) -> Node:
         (self.url,) = await self.network.listen((f"{self.scheme}://127.0.0.1:0",))
         return self
 

@@ -24,7 +24,7 @@ class PeerProxy:
     traffic between two members.
     """
 
-    def __init__(self, network: "Network", owner: str) -> None:
+    def __init__(self, network: Network, owner: str) -> None:
         self._network = network
         self.owner = owner
         self.target = ("", 0)
@@ -50,7 +50,7 @@ class PeerProxy:
 
 class Pipe:
     def __init__(
-        self, network: "Network", to: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+        self, network: Network, to: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         self._network = network
         self.to = to
@@ -144,7 +144,7 @@ class Network:
 class MemberProcess:
     """``kube store member`` in a separate process, with a client that uses only this member."""
 
-    def __init__(self, cluster: "ProcessCluster", name: str, flags: tuple[str, ...] = ()) -> None:
+    def __init__(self, cluster: ProcessCluster, name: str, flags: tuple[str, ...] = ()) -> None:
         self.cluster = cluster
         self.name = name
         self.flags = flags

@@ -276,7 +276,7 @@ class SlowCall:
         self.taking = asyncio.Event()
         self.taken = asyncio.Event()
 
-    def __aiter__(self) -> "SlowCall":
+    def __aiter__(self) -> SlowCall:
         return self
 
     async def __anext__(self) -> messages.WatchRequest:

@@ -6,6 +6,8 @@ import os
 import socket
 import threading
 
+import python315
+
 ERROR_PRIVILEGE_NOT_HELD = 1314
 WAKEUP_LOCK = threading.RLock()
 
@@ -25,6 +27,7 @@ def send(self, data, flags=0, /):
         return socket.SocketType.send(self, data, flags)
 
 
+python315.install()
 os.symlink = refuse_symlink
 socket.socket.send = send
 del _winapi.CopyFile2  # Wine 8 lacks it, and shutil works without it

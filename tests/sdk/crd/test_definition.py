@@ -121,11 +121,11 @@ def test_every_built_in_kind_can_be_a_field_unless_it_is_recursive():
 
 
 class Tree(Model):
-    children: "list[Tree]"
+    children: list[Tree]
 
 
 class Unresolved(Model):
-    part: "Missing"  # noqa: F821  # the mistake under test
+    part: Missing  # noqa: F821  # the mistake under test
 
 
 @pytest.mark.parametrize(

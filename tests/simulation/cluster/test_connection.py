@@ -34,7 +34,7 @@ class Server:
         self.calls += 1
         return self.calls
 
-    async def watch(self, _: ApiRequest, sink: WatchSink) -> "Server":
+    async def watch(self, _: ApiRequest, sink: WatchSink) -> Server:
         self.sink = sink
         return self
 

@@ -8,13 +8,10 @@ import asyncio
 import errno
 import random
 from collections.abc import Callable
-from typing import TypeVar
 
 from kube.store.wal.disk import DirectoryLockedError
 from kube.store.wal.segment import SYNCED, decode_synced_offset_marker
 from tests.simulation.trace import Trace
-
-T = TypeVar("T")
 
 SECTOR = 512
 """The number of bytes that a disk writes as a whole."""
@@ -190,7 +187,7 @@ class Power:
 class SimulatedFile:
     """Implements ``kube.store.wal.disk.WalFile``."""
 
-    def __init__(self, disk: "SimulatedDisk", name: str, inode: _Inode) -> None:
+    def __init__(self, disk: SimulatedDisk, name: str, inode: _Inode) -> None:
         self._disk = disk
         self.name = name
         self._inode = inode
@@ -318,7 +315,7 @@ class SimulatedSyncer:
         self._loop = asyncio.get_running_loop()
         self._free = 0.0
 
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         rng, power = self._rng, self._power
         power.check()
         seconds = 0.0002 + 0.002 * rng.random()
@@ -330,7 +327,7 @@ class SimulatedSyncer:
         self._loop.call_at(self._free, self._work, work, done)
         return await done
 
-    def _work(self, work: Callable[[], T], done: "asyncio.Future[T]") -> None:
+    def _work[T](self, work: Callable[[], T], done: asyncio.Future[T]) -> None:
         try:
             if not self._power.on:
                 raise PowerLossError

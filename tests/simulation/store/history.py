@@ -91,7 +91,7 @@ class WatchRecord(Struct):
     progress_notify: bool
     acknowledged: int
     latest: int = 0
-    follows: "WatchRecord | None" = None
+    follows: WatchRecord | None = None
     opened: bool = False
     responses: list[Delivered] = field(default_factory=list)
     error: StoreError | None = None

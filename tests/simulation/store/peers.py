@@ -67,7 +67,7 @@ class Fabric:
 
     # ---- changes of members
 
-    def endpoint(self, member: int) -> "PeerEndpoint":
+    def endpoint(self, member: int) -> PeerEndpoint:
         """Start a process of this member."""
         endpoint = self._endpoints[member] = PeerEndpoint(self, member)
         return endpoint
@@ -190,12 +190,12 @@ class Fabric:
             link.snapshots.remove(parcel)
             self._tell(link.sender, SnapshotDeliveryReport(link.receiver, taken))
 
-    def _tell(self, member: int, what: "SnapshotDeliveryReport | PeerDisconnected | PeerUnreachable") -> None:
+    def _tell(self, member: int, what: SnapshotDeliveryReport | PeerDisconnected | PeerUnreachable) -> None:
         self.loop.call_later(self.conditions.delay[0], self._hand_in, self._endpoints.get(member), what)
 
     @staticmethod
     def _hand_in(
-        endpoint: "PeerEndpoint | None", what: "SnapshotDeliveryReport | PeerDisconnected | PeerUnreachable"
+        endpoint: PeerEndpoint | None, what: SnapshotDeliveryReport | PeerDisconnected | PeerUnreachable
     ) -> None:
         if endpoint is not None:
             endpoint.take(what)

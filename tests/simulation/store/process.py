@@ -44,7 +44,7 @@ EXPECTED = (SimulatedCrashError, PowerLossError, OSError, asyncio.CancelledError
 class SimulatedMember(StoreMember):
     """A member that can be paused, and that reports every step to the witness."""
 
-    def __init__(self, process: "Process", member: int) -> None:
+    def __init__(self, process: Process, member: int) -> None:
         assert process.store is not None
         super().__init__(process.store, member)
         self._process = process

@@ -32,7 +32,7 @@ def run[T](coroutine: Coroutine[Any, Any, T]) -> T:
 
 
 class MemoryFile:
-    def __init__(self, disk: "MemoryDisk", name: str) -> None:
+    def __init__(self, disk: MemoryDisk, name: str) -> None:
         self.disk = disk
         self.name = name
         self.content = bytearray()
@@ -141,7 +141,7 @@ class MemoryDisk:
     def close(self) -> None:
         self.locked = False
 
-    def crash(self, rng: random.Random) -> "MemoryDisk":
+    def crash(self, rng: random.Random) -> MemoryDisk:
         """The disk after a power failure. Its names are those of the last sync_dir or of a later moment, and
         any sectors of unsynced writes may be there.
         """
@@ -154,7 +154,7 @@ class MemoryDisk:
             after.files[name] = after.durable_names[name] = survivor
         return after
 
-    def copy(self) -> "MemoryDisk":
+    def copy(self) -> MemoryDisk:
         after = MemoryDisk()
         for name, file in self.files.items():
             each = after.files[name] = MemoryFile(after, name)
@@ -200,7 +200,7 @@ class View:
             entry.index: entry for entry in storage.entries(self.first, self.last + 1)
         }
 
-    def is_kept_by(self, after: "View") -> bool:
+    def is_kept_by(self, after: View) -> bool:
         """Whether ``after`` has the same content, perhaps from an older snapshot with all entries since."""
         return (
             (after.state.term, after.state.vote) == (self.state.term, self.state.vote)

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Container, Iterable
 from functools import partial
 from math import inf
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from kube.actors.network.fault_sides import FaultSide, TrafficFault, parse_fault
 from kube.actors.network.loopback_ports import RealNodeNetworkAccess
@@ -11,9 +11,7 @@ from kube.actors.network.programs.view import ClusterView, Peer
 from kube.base.logging import USER, get_logger
 from kube.cri.programs.running import ProgramPod
 from kube.proxy.userspace.tcp import ForwardedConnection
-
-if TYPE_CHECKING:
-    from kube.apiserver.testbench.faults import Rule
+lazy from kube.apiserver.testbench.faults import Rule
 
 
 class TrafficFlow(NamedTuple):
@@ -51,7 +49,7 @@ class ListenerFaults:
         self._open_flows: dict[ForwardedConnection, TrafficFlow] = {}
         self._obstacles: dict[Rule, str] = {}
 
-    def add(self, rule: "Rule", first: str, second: str | None) -> None:
+    def add(self, rule: Rule, first: str, second: str | None) -> None:
         if not self._view.is_synced:
             raise RuntimeError("no pod runs a program yet: pass programs= to Cluster, and wait for its pods")
         fault = parse_fault(rule.spec.seconds, first, second, self._view)
@@ -65,7 +63,7 @@ class ListenerFaults:
         for connection in self._open_flows:
             connection.delay_by(partial(self._get_delay, connection))
 
-    def remove(self, rule: "Rule") -> None:
+    def remove(self, rule: Rule) -> None:
         fault = self.active.pop(rule)
         if obstacle := self._obstacles.pop(rule, ""):
             raise RuntimeError(f"{fault} was not applied exactly: {obstacle}")

@@ -48,7 +48,7 @@ class ServiceListenerActor(Actor[ObjectChanged]):
 
     mailbox = MailboxSpec(capacity=8192)
 
-    def __init__(self, client: TypedClient, network: "LoopbackServiceNetwork") -> None:
+    def __init__(self, client: TypedClient, network: LoopbackServiceNetwork) -> None:
         self._client = client
         self._network = network
 

@@ -30,11 +30,11 @@ class Peer(NamedTuple):
     node: str = ""
 
     @classmethod
-    def from_pod(cls, pod: Pod) -> "Peer":
+    def from_pod(cls, pod: Pod) -> Peer:
         return cls(pod.metadata.uid, pod.metadata.namespace, pod.metadata.name, pod.spec.node_name)
 
     @classmethod
-    def from_program(cls, pod: ProgramPod) -> "Peer":
+    def from_program(cls, pod: ProgramPod) -> Peer:
         return cls(pod.uid) if pod.spec is None else cls.from_pod(pod.spec)
 
 

@@ -4,7 +4,6 @@ Source of the semantics: plugin/pkg/admission/podgroup.
 """
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import (
@@ -14,15 +13,13 @@ from kube.apiserver.admission.plugins.lookup import (
     Stores,
     forbidden_error,
 )
-
-if TYPE_CHECKING:
-    from kube.api.types.scheduling_v1beta1 import (
-        CompositePodGroupTemplate,
-        PodGroup,
-        PodGroupTemplate,
-        Workload,
-        WorkloadSpec,
-    )
+lazy from kube.api.types.scheduling_v1beta1 import (
+    CompositePodGroupTemplate,
+    PodGroup,
+    PodGroupTemplate,
+    Workload,
+    WorkloadSpec,
+)
 
 
 class PodGroupWorkloadExists:
@@ -50,7 +47,7 @@ class PodGroupWorkloadExists:
             raise forbidden_error(ctx, why)
 
 
-def _iter_group_templates(parent: "WorkloadSpec | CompositePodGroupTemplate") -> Iterator["PodGroupTemplate"]:
+def _iter_group_templates(parent: WorkloadSpec | CompositePodGroupTemplate) -> Iterator[PodGroupTemplate]:
     yield from parent.pod_group_templates
     for composite in parent.composite_pod_group_templates:
         yield from _iter_group_templates(composite)

@@ -35,30 +35,34 @@ _DEFAULT_CAPABILITIES: Final = frozenset(
         "SYS_CHROOT",
     ]
 )
-_SAFE_SYSCTLS: Final[Mapping[str, int]] = {
-    "kernel.shm_rmid_forced": 0,
-    "net.ipv4.ip_local_port_range": 0,
-    "net.ipv4.ip_local_reserved_ports": 27,
-    "net.ipv4.ip_unprivileged_port_start": 0,
-    "net.ipv4.ping_group_range": 0,
-    "net.ipv4.tcp_fin_timeout": 29,
-    "net.ipv4.tcp_keepalive_intvl": 29,
-    "net.ipv4.tcp_keepalive_probes": 29,
-    "net.ipv4.tcp_keepalive_time": 29,
-    "net.ipv4.tcp_notsent_lowat": 37,
-    "net.ipv4.tcp_rmem": 32,
-    "net.ipv4.tcp_slow_start_after_idle": 37,
-    "net.ipv4.tcp_syncookies": 0,
-    "net.ipv4.tcp_wmem": 32,
-}
+_SAFE_SYSCTLS: Final[Mapping[str, int]] = frozendict(
+    {
+        "kernel.shm_rmid_forced": 0,
+        "net.ipv4.ip_local_port_range": 0,
+        "net.ipv4.ip_local_reserved_ports": 27,
+        "net.ipv4.ip_unprivileged_port_start": 0,
+        "net.ipv4.ping_group_range": 0,
+        "net.ipv4.tcp_fin_timeout": 29,
+        "net.ipv4.tcp_keepalive_intvl": 29,
+        "net.ipv4.tcp_keepalive_probes": 29,
+        "net.ipv4.tcp_keepalive_time": 29,
+        "net.ipv4.tcp_notsent_lowat": 37,
+        "net.ipv4.tcp_rmem": 32,
+        "net.ipv4.tcp_slow_start_after_idle": 37,
+        "net.ipv4.tcp_syncookies": 0,
+        "net.ipv4.tcp_wmem": 32,
+    }
+)
 """Maps each safe sysctl to the Kubernetes minor version that first allowed it."""
-_SELINUX_TYPES: Final[Mapping[str, int]] = {
-    "": 0,
-    "container_t": 0,
-    "container_init_t": 0,
-    "container_kvm_t": 0,
-    "container_engine_t": 31,
-}
+_SELINUX_TYPES: Final[Mapping[str, int]] = frozendict(
+    {
+        "": 0,
+        "container_t": 0,
+        "container_init_t": 0,
+        "container_kvm_t": 0,
+        "container_engine_t": 31,
+    }
+)
 """Maps each SELinux type to the Kubernetes minor version that first allowed it."""
 _NEVER_ALLOWED_VERSION: Final = 1_000_000
 _ALLOWED_PROFILE_TYPES: Final = frozenset(("RuntimeDefault", "Localhost"))

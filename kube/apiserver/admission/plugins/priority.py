@@ -4,7 +4,7 @@ Source of the semantics: plugin/pkg/admission/priority; KEP-902 (non-preempting 
 """
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -20,9 +20,7 @@ from kube.apiserver.admission.plugins.lookup import (
     forbidden_error,
 )
 from kube.base.cache import memoize_recent_calls
-
-if TYPE_CHECKING:
-    from kube.api.types.scheduling_v1beta1 import PodGroup
+lazy from kube.api.types.scheduling_v1beta1 import PodGroup
 
 FALLBACK_PRIORITY_CLASS: Final = PriorityClass(value=0, preemption_policy="PreemptLowerPriority")
 """Used for pods that name no PriorityClass when there is no default class."""
@@ -68,7 +66,7 @@ class PriorityAdmissionPlugin:
             raise forbidden_error(ctx, f"no PriorityClass with name {name} was found")
         return found
 
-    async def _admit_group(self, ctx: AdmissionContext) -> "PodGroup":
+    async def _admit_group(self, ctx: AdmissionContext) -> PodGroup:
         group: PodGroup = ctx.object
         found = await self._resolve_priority_class(ctx, group.spec.priority_class_name)
         if group.spec.priority not in (None, found.value):

@@ -21,12 +21,14 @@ from kube.apiserver.admission.plugins.lookup import (
     forbidden_error,
 )
 
-FINALIZERS: Final[Mapping[Name, str]] = {
-    ("", "persistentvolumeclaims"): "kubernetes.io/pvc-protection",
-    ("", "persistentvolumes"): "kubernetes.io/pv-protection",
-    ("storage.k8s.io", "volumeattributesclasses"): "kubernetes.io/vac-protection",
-    ("scheduling.k8s.io", "podgroups"): "scheduling.k8s.io/podgroup-protection",
-}
+FINALIZERS: Final[Mapping[Name, str]] = frozendict(
+    {
+        ("", "persistentvolumeclaims"): "kubernetes.io/pvc-protection",
+        ("", "persistentvolumes"): "kubernetes.io/pv-protection",
+        ("storage.k8s.io", "volumeattributesclasses"): "kubernetes.io/vac-protection",
+        ("scheduling.k8s.io", "podgroups"): "scheduling.k8s.io/podgroup-protection",
+    }
+)
 """Maps each resource to its protection finalizer. Upstream has a separate plugin for PodGroups, PodGroupProtection."""
 
 

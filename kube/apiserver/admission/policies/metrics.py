@@ -5,10 +5,12 @@ from typing import Final
 from kube.base.metrics import Metrics
 
 _LATENCY_BUCKETS: Final = (0.0000005, 0.001, 0.01, 0.1, 1.0)
-_ERROR_TYPE_BY_PREFIX: Final = {
-    "compilation": "compile_error",
-    "validation failed due to running out of cost budget": "out_of_budget",
-}
+_ERROR_TYPE_BY_PREFIX: Final = frozendict(
+    {
+        "compilation": "compile_error",
+        "validation failed due to running out of cost budget": "out_of_budget",
+    }
+)
 """Maps error message prefixes to values of the error_type label."""
 
 

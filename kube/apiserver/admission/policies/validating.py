@@ -31,7 +31,9 @@ from kube.apiserver.admission.policies.validator import (
 from kube.apiserver.admission.versions import EquivalentConverter, VersionedAdmissionRequest
 from kube.base.concurrency.offload import offload
 
-_STATUS_CODE_BY_REASON: Final = {"Forbidden": 403, "Unauthorized": 401, "RequestEntityTooLarge": 413}
+_STATUS_CODE_BY_REASON: Final = frozendict(
+    {"Forbidden": 403, "Unauthorized": 401, "RequestEntityTooLarge": 413}
+)
 _FAILURE_ANNOTATION: Final = "validation.policy.admission.k8s.io/validation_failure"
 _MAX_ANNOTATION_LENGTH: Final = 10 * 1024
 _MAX_AUDITED_FAILURES: Final = 50

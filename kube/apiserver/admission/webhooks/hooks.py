@@ -1,7 +1,6 @@
 """Parses webhook configurations into a list of webhooks in call order."""
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
@@ -16,9 +15,11 @@ from kube.apiserver.admission.evaluation import (
 from kube.apiserver.admission.matching import MatchCriteria, match_criteria_from_rules
 from kube.apiserver.admission.versions import VersionedAdmissionRequest
 from kube.apiserver.webhook.target import Target, target_from_config
-
-if TYPE_CHECKING:
-    from kube.api.admission.expressions import CompiledExpression
+lazy from kube.api.admission.expressions import (
+    CONDITION_RESULT_TYPES,
+    AdmissionCelCompiler,
+    CompiledExpression,
+)
 
 Configuration = admission.MutatingWebhookConfiguration | admission.ValidatingWebhookConfiguration
 
@@ -30,7 +31,7 @@ class ConfiguredWebhook(Struct, frozen=True):
     webhook: admission.MutatingWebhook | admission.ValidatingWebhook
     criteria: MatchCriteria
     target: Target
-    conditions: "tuple[CompiledExpression, ...]"
+    conditions: "tuple[CompiledExpression, ...]"  # noqa: UP037  # keeps the import lazy
     asks: bool
     """Whether any match condition calls the authorizer."""
 
@@ -106,13 +107,11 @@ def _parse_configuration(configuration: Configuration) -> Iterator[ConfiguredWeb
 
 def _compile_conditions(
     conditions: Sequence[admission.MatchCondition],
-) -> "tuple[tuple[CompiledExpression, ...], bool]":
+) -> tuple[tuple[CompiledExpression, ...], bool]:
     """Returns the compiled match conditions, and whether any of them calls the authorizer."""
     if not conditions:
         return (), False
     # Imported lazily because the CEL compiler takes 50 ms to load, and most webhooks have no conditions.
-    from kube.api.admission.expressions import CONDITION_RESULT_TYPES, AdmissionCelCompiler  # noqa: PLC0415
-
     compiler = AdmissionCelCompiler(params=False)
     return tuple(
         compiler.compile(each.expression, CONDITION_RESULT_TYPES) for each in conditions

@@ -6,7 +6,7 @@ serves its stream directly. Otherwise the request is proxied to the kubelet's se
 
 from asyncio import StreamReader, StreamWriter
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -21,16 +21,12 @@ from kube.apiserver.endpoints.requestinfo import RequestInfo, ResourceRoute, not
 from kube.apiserver.http.messages import HandlerResponse, HttpRequest, HttpResponse, text_response
 from kube.apiserver.registry.pods.proxies import ProxyTarget
 from kube.apiserver.registry.pods.streams import PodStream
-from kube.base.on_demand import LazyModule
 from kube.client.interface import ApiRequest
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.streaming import Run
-
-if TYPE_CHECKING:
-    from kube.apiserver.endpoints.pods import streams
-    from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
-else:
-    streams = LazyModule("kube.apiserver.endpoints.pods.streams")
+lazy from kube.apiserver.endpoints.pods import streams
+lazy from kube.apiserver.endpoints.pods.proxy import HttpRequestProxy
+lazy from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
 
 _SUBPROTOCOL: Final = "Sec-WebSocket-Protocol"
 
@@ -41,7 +37,7 @@ class PodConnectHandler:
         backend: DirectBackend,
         find_kubelet: FindKubelet,
         ports: KubeletPodPortResolver,
-        remote: "Callable[[], RemoteKubelets]",
+        remote: Callable[[], RemoteKubelets],
     ) -> None:
         """``remote`` returns the client for kubelets in other processes. It is only called when one is needed."""
         self._backend = backend
@@ -156,8 +152,6 @@ class PodConnectHandler:
         call = replace(call, verb=info.verb or "get", body=options.type(path=path))
         target: ProxyTarget = await self._backend.connect(call, user, path, observation=request.observation)
         if not target.node:
-            from kube.apiserver.endpoints.pods.proxy import HttpRequestProxy  # noqa: PLC0415  # lazy import: most clusters proxy nothing
-
             return await HttpRequestProxy(self._ports).forward_request(request, target, path)
         kubelet = self._find_kubelet(target.node)
         if kubelet is None:

@@ -2,7 +2,7 @@
 
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing, suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from multidict import CIMultiDict
 
@@ -17,9 +17,7 @@ from kube.base.streams import open_connection, write_and_drain, write_eof
 from kube.base.unpatched import asyncio
 from kube.client.interface import ApiRequest
 from kube.cri.interface import RuntimeServiceError
-
-if TYPE_CHECKING:
-    from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
+lazy from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
 
 _READ_CHUNK_BYTES: Final = 32 * 1024
 
@@ -34,7 +32,7 @@ class LocalPodStreams:
         backend: Backend,
         user: UserInfo,
         find_kubelet: FindKubelet,
-        remote: "Callable[[], RemoteKubelets]",
+        remote: Callable[[], RemoteKubelets],
     ) -> None:
         self._backend = backend
         self._user = user

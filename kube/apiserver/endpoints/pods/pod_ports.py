@@ -1,7 +1,6 @@
 """Resolves a pod's port to an address that the API server can reach, by querying the pod's kubelet."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError
@@ -9,9 +8,7 @@ from kube.apiserver.endpoints.pods.kubelets import FindKubelet
 from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.services import ObjectLookup, WebhookServiceAddress
 from kube.cri.interface import RuntimeServiceError
-
-if TYPE_CHECKING:
-    from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
+lazy from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
 
 
 class KubeletPodPortResolver:
@@ -20,7 +17,7 @@ class KubeletPodPortResolver:
     """
 
     def __init__(
-        self, pods: ObjectLookup, find_kubelet: FindKubelet, remote: "Callable[[], RemoteKubelets]"
+        self, pods: ObjectLookup, find_kubelet: FindKubelet, remote: Callable[[], RemoteKubelets]
     ) -> None:
         """``remote`` returns the client for kubelets in other processes. It is only called when one is needed."""
         self._pods = pods

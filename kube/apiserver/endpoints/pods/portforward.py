@@ -7,7 +7,9 @@ each new connection. A ``v4.channel.k8s.io`` WebSocket has one pair for each por
 from collections.abc import Coroutine, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+lazy from aiohttp import web
 
 from kube.apiserver.endpoints.pods.kubelets import Connect
 from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, UpgradableConnection
@@ -16,10 +18,6 @@ from kube.base.concurrency.tasks import wait_for_task
 from kube.base.streams import write_and_drain, write_eof
 from kube.base.unpatched import asyncio
 from kube.base.wire.channels import Channel, SpdyChannels, SpdyTransport, WebSocketChannels
-
-if TYPE_CHECKING:
-    from aiohttp import web
-
 
 SPDY_TUNNEL_PROTOCOL: Final = "SPDY/3.1+portforward.k8s.io"
 """The subprotocol that tunnels SPDY inside a WebSocket."""
@@ -42,7 +40,7 @@ class PortForwardSession:
     async def upgrade(
         self, connection: UpgradableConnection, request: HttpRequest, response: HttpUpgrade
     ) -> None:
-        async def serve_over_websocket(socket: "web.WebSocketResponse") -> None:
+        async def serve_over_websocket(socket: web.WebSocketResponse) -> None:
             if self._protocol == SPDY_TUNNEL_PROTOCOL:
                 await self._serve_spdy(connection, WebSocketPipe(socket))
             else:
@@ -91,9 +89,7 @@ class PortForwardSession:
         finally:
             work.cancel()
 
-    async def _serve_websocket(
-        self, connection: UpgradableConnection, socket: "web.WebSocketResponse"
-    ) -> None:
+    async def _serve_websocket(self, connection: UpgradableConnection, socket: web.WebSocketResponse) -> None:
         channels = WebSocketChannels(socket, self._protocol, range(2 * len(self._ports)))
         work = _PortForwardTaskGroup(connection)
         try:
@@ -108,7 +104,7 @@ class PortForwardSession:
             work.cancel()
 
     async def _forward_connection(
-        self, work: "_PortForwardTaskGroup", data: Channel, error: Channel, port: int
+        self, work: _PortForwardTaskGroup, data: Channel, error: Channel, port: int
     ) -> None:
         """Copies data in both directions until the pod closes the connection or the client disconnects."""
         with suppress(ConnectionError):

@@ -39,18 +39,24 @@ _ADDRESS_TYPES: Final = ("ExternalIP", "InternalIP", "Hostname")
 """Node address types in order of preference. ExternalIP comes first, because the InternalIP of a node with
 real containers is only reachable from its own host.
 """
-_KUBELET_PATH_BY_SUBRESOURCE: Final = {"exec": "exec", "attach": "attach", "portforward": "portForward"}
-_KUBELET_STREAM_PARAMETERS: Final = {"stdin": "input", "stdout": "output", "stderr": "error", "tty": "tty"}
+_KUBELET_PATH_BY_SUBRESOURCE: Final = frozendict(
+    {"exec": "exec", "attach": "attach", "portforward": "portForward"}
+)
+_KUBELET_STREAM_PARAMETERS: Final = frozendict(
+    {"stdin": "input", "stdout": "output", "stderr": "error", "tty": "tty"}
+)
 """The kubelet's names for the options of exec and attach."""
-_LOG_PARAMETERS: Final = {
-    "follow": "follow",
-    "previous": "previous",
-    "timestamps": "timestamps",
-    "since_seconds": "sinceSeconds",
-    "since_time": "sinceTime",
-    "tail_lines": "tailLines",
-    "limit_bytes": "limitBytes",
-}
+_LOG_PARAMETERS: Final = frozendict(
+    {
+        "follow": "follow",
+        "previous": "previous",
+        "timestamps": "timestamps",
+        "since_seconds": "sinceSeconds",
+        "since_time": "sinceTime",
+        "tail_lines": "tailLines",
+        "limit_bytes": "limitBytes",
+    }
+)
 _MAX_ERROR_BODY_BYTES: Final = 50_000
 Dial = Callable[[str, int], Awaitable[socket | None]]
 

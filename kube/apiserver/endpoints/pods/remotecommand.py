@@ -9,7 +9,9 @@ import json
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+lazy from aiohttp import web
 
 from kube.api.types.core_v1 import PodAttachOptions, PodExecOptions
 from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, UpgradableConnection
@@ -17,10 +19,6 @@ from kube.apiserver.http.upgrade import background_receive_loop, upgrade_and_ser
 from kube.base.unpatched import asyncio
 from kube.base.wire.channels import Channel, SpdyChannels, SpdyTransport, WebSocketChannels
 from kube.cri.streaming import Run
-
-if TYPE_CHECKING:
-    from aiohttp import web
-
 
 WEBSOCKET_PROTOCOLS: Final = (
     "v5.channel.k8s.io",
@@ -94,9 +92,7 @@ class RemoteCommandSession:
             over_websocket=partial(self._serve_websocket, connection),
         )
 
-    async def _serve_websocket(
-        self, connection: UpgradableConnection, socket: "web.WebSocketResponse"
-    ) -> None:
+    async def _serve_websocket(self, connection: UpgradableConnection, socket: web.WebSocketResponse) -> None:
         numbers = {name: CHANNELS.index(name) for name in self.required_channels()}
         channels = WebSocketChannels(socket, self._protocol, numbers.values())
         with suppress(ConnectionError):

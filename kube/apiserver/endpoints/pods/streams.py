@@ -6,7 +6,9 @@ from base64 import b64encode
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from aiohttp import web
 
 from kube.apimachinery.errors import bad_request
 from kube.apimachinery.gofmt import format_value
@@ -22,9 +24,7 @@ from kube.apiserver.http.messages import (
 )
 from kube.apiserver.http.upgrade import validate_websocket_handshake
 from kube.cri.streaming import Run
-
-if TYPE_CHECKING:
-    from aiohttp import web
+lazy from kube.apiserver.http.websocket import accept_websocket
 
 _LOG_PROTOCOLS: Final = ("binary.k8s.io", "base64.binary.k8s.io")
 _WEBSOCKET_INTERNAL_ERROR: Final = 1011
@@ -42,7 +42,7 @@ def serve_log(request: HttpRequest, pieces: AsyncGenerator[bytes]) -> HandlerRes
 
 
 def serve_remote_command(
-    request: HttpRequest, options: "remotecommand.Command", open_: Callable[[], Run]
+    request: HttpRequest, options: remotecommand.Command, open_: Callable[[], Run]
 ) -> HandlerResponse:
     """Serves exec or attach. ``open_`` raises LookupError if the container is not running."""
     if not (options.stdin or options.stdout or options.stderr):
@@ -79,9 +79,8 @@ async def _send_log(
     response: HttpUpgrade,
 ) -> None:
     """Sends an empty WebSocket message, then one message per log chunk."""
-    from kube.apiserver.http.websocket import accept_websocket  # noqa: PLC0415  # lazy import: aiohttp takes 0.1 s to import
 
-    async def serve(socket: "web.WebSocketResponse") -> None:
+    async def serve(socket: web.WebSocketResponse) -> None:
         async def send_log_chunk(piece: bytes) -> None:
             if protocol.startswith("base64."):
                 await socket.send_str(b64encode(piece).decode())

@@ -23,12 +23,14 @@ AnyRequirement = FieldSelectorRequirement | LabelSelectorRequirement
 _COST_PER_VALUE: Final = 50
 """The estimated CPU cost of one selector value, charged to the event loop's work budget."""
 
-_OPERATORS: Final = {
-    "In": labels.IN,
-    "NotIn": labels.NOT_IN,
-    "Exists": labels.EXISTS,
-    "DoesNotExist": labels.DOES_NOT_EXIST,
-}
+_OPERATORS: Final = frozendict(
+    {
+        "In": labels.IN,
+        "NotIn": labels.NOT_IN,
+        "Exists": labels.EXISTS,
+        "DoesNotExist": labels.DOES_NOT_EXIST,
+    }
+)
 
 
 def validate_selectors(asked: ResourceAttributes, field: Field) -> None:

@@ -44,7 +44,7 @@ EXTENDED_TOKEN_LIFETIME: Final = 365 * 86400
 never reload their token keep working.
 """
 
-_RESOURCE_BY_BOUND_KIND: Final = {"Pod": "pods", "Node": "nodes", "Secret": "secrets"}
+_RESOURCE_BY_BOUND_KIND: Final = frozendict({"Pod": "pods", "Node": "nodes", "Secret": "secrets"})
 _WEBHOOK_GROUP: Final = "admissionregistration.k8s.io"
 _WEBHOOK_KINDS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 _WEBHOOK_TOKEN_SECONDS: Final = 600

@@ -24,9 +24,9 @@ from kube.apiserver.registry.pods.app_armor import with_app_armor_fields
 from kube.apiserver.registry.pods.label_keys import with_label_keys_merged
 from kube.apiserver.registry.strategy import RegistryStrategy, StatusStrategy, with_generation
 
-_INITIAL_STATUS_BY_QOS: Final = {
-    qos: PodStatus(phase=PENDING, qos_class=qos) for qos in ("Guaranteed", "Burstable", "BestEffort")
-}
+_INITIAL_STATUS_BY_QOS: Final = frozendict(
+    {qos: PodStatus(phase=PENDING, qos_class=qos) for qos in ("Guaranteed", "Burstable", "BestEffort")}
+)
 _SCHEDULING_GATED_CONDITION: Final = PodCondition(
     type=POD_SCHEDULED,
     status="False",

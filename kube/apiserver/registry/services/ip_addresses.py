@@ -20,7 +20,9 @@ ALLOCATOR: Final = "ipallocator.k8s.io"
 _IP_FAMILY_LABEL: Final = "ipaddress.kubernetes.io/ip-family"
 _MAYBE_NON_CANONICAL_IP: Final = re.compile(r"(?:^|\.)0\d|:")
 """Matches IPs that may not be in canonical form: IPv4 addresses with leading zeros, and all IPv6 addresses."""
-_LABELS: Final = {family: {_IP_FAMILY_LABEL: family, MANAGED_BY: ALLOCATOR} for family in ("IPv4", "IPv6")}
+_LABELS: Final = frozendict(
+    {family: {_IP_FAMILY_LABEL: family, MANAGED_BY: ALLOCATOR} for family in ("IPv4", "IPv6")}
+)
 _MANAGED_FIELDS: Final = Raw(
     b'{"f:metadata":{"f:labels":{".":{},"f:%s":{},"f:%s":{}}},'
     b'"f:spec":{"f:parentRef":{".":{},"f:name":{},"f:namespace":{},"f:resource":{}}}}'

@@ -81,10 +81,12 @@ def encode_name(name: bytes) -> bytes:
     return _STATIC_NAMES.get(name) or b"\0" + encode_integer(len(name), 7, 0) + name
 
 
-_STATIC_FIELDS: Final = {each: encode_integer(index, 7, 0x80) for index, each in enumerate(STATIC_TABLE, 1)}
-_STATIC_NAMES: Final = {
-    name: encode_integer(index, 4, 0) for index, (name, _) in reversed(tuple(enumerate(STATIC_TABLE, 1)))
-}
+_STATIC_FIELDS: Final = frozendict(
+    {each: encode_integer(index, 7, 0x80) for index, each in enumerate(STATIC_TABLE, 1)}
+)
+_STATIC_NAMES: Final = frozendict(
+    {name: encode_integer(index, 4, 0) for index, (name, _) in reversed(tuple(enumerate(STATIC_TABLE, 1)))}
+)
 
 
 class Decoder:
@@ -225,7 +227,7 @@ class _HuffmanState(dict[int, tuple["_HuffmanState", str]]):
     def __init__(self, number: int) -> None:
         self.number = number
 
-    def __missing__(self, byte: int) -> tuple["_HuffmanState", str]:
+    def __missing__(self, byte: int) -> tuple[_HuffmanState, str]:
         number, symbols = self.number, ""
         for half in divmod(byte, 16):
             number, flags, symbol = HUFFMAN_TABLE[16 * number + half]

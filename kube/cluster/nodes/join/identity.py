@@ -30,7 +30,7 @@ class NodeIdentity:
         self._node = node
 
     @classmethod
-    def load(cls, path: Path, node: str) -> "NodeIdentity | None":
+    def load(cls, path: Path, node: str) -> NodeIdentity | None:
         """Loads the stored identity, or returns None if the node has never joined. Raises KubeconfigError."""
         try:
             connection = kubeconfig.load(path).connection()

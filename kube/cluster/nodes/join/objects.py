@@ -29,14 +29,16 @@ BOOTSTRAPPERS_GROUP: Final = "system:bootstrappers:kubeadm:default-node-token"
 NODES: Final = "system:nodes"
 _ANONYMOUS_USER: Final = Subject(kind="User", api_group=RBAC, name="system:anonymous")
 _CSR_ROLE_PREFIX: Final = "system:certificates.k8s.io:certificatesigningrequests"
-_CLUSTER_ROLE_BINDINGS: Final = {
-    "kubeadm:kubelet-bootstrap": ("system:node-bootstrapper", BOOTSTRAPPERS_GROUP),
-    "kubeadm:node-autoapprove-bootstrap": (f"{_CSR_ROLE_PREFIX}:nodeclient", BOOTSTRAPPERS_GROUP),
-    "kubeadm:node-autoapprove-certificate-rotation": (f"{_CSR_ROLE_PREFIX}:selfnodeclient", NODES),
-    "kube-actors:node-proxier": ("system:node-proxier", NODES),
-    "kube-actors:node-network": ("kube-actors:node-network", NODES),
-    "kubeadm:get-nodes": ("kubeadm:get-nodes", BOOTSTRAPPERS_GROUP),
-}
+_CLUSTER_ROLE_BINDINGS: Final = frozendict(
+    {
+        "kubeadm:kubelet-bootstrap": ("system:node-bootstrapper", BOOTSTRAPPERS_GROUP),
+        "kubeadm:node-autoapprove-bootstrap": (f"{_CSR_ROLE_PREFIX}:nodeclient", BOOTSTRAPPERS_GROUP),
+        "kubeadm:node-autoapprove-certificate-rotation": (f"{_CSR_ROLE_PREFIX}:selfnodeclient", NODES),
+        "kube-actors:node-proxier": ("system:node-proxier", NODES),
+        "kube-actors:node-network": ("kube-actors:node-network", NODES),
+        "kubeadm:get-nodes": ("kubeadm:get-nodes", BOOTSTRAPPERS_GROUP),
+    }
+)
 """Maps each ClusterRoleBinding name to its ClusterRole and group."""
 _READ_VERBS: Final = ("get", "list", "watch")
 _KUBELET_CONFIG: Final = {

@@ -12,8 +12,6 @@ Its arguments take four forms. Each MOUNT is a source, a target and a mode, with
     try SCRATCH_DIR
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os
@@ -23,10 +21,9 @@ import time
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
+lazy from typing import Final
 
 TYPE_CHECKING = False  # importing typing would slow down each start
-if TYPE_CHECKING:
-    from typing import Final
 
 ACCOUNT_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 MARK_VARIABLE: Final = "KUBE_CONTAINER_MARK"
@@ -47,18 +44,23 @@ _LOCKED_FLAGS: Final = 0x2 | 0x4 | 0x8
 _DETACH: Final = 2
 _MOUNT_SETATTR, _AT_RECURSIVE = 442, 0x8000
 
-_CAUSES: Final = {
-    ("unshare", errno.EPERM): "a seccomp filter, a security module or a chroot forbids namespaces",
-    ("unshare", errno.EINVAL): "this kernel has no user namespaces",
-    ("unshare", errno.ENOSPC): "raise the sysctls user.max_user_namespaces and user.max_mnt_namespaces",
-    ("unshare", errno.EUSERS): "user namespaces are nested too deeply",
-    ("mount", errno.EPERM): "a seccomp filter or a security module forbids mounts",
-    ("mount", errno.EACCES): "a security module forbids mounts, or you can't enter that directory",
-    ("mount", errno.EINVAL): "the root is no mount point, as in a chroot, or the source is unbindable",
-    ("mount", errno.ENODEV): "this kernel has no tmpfs",
-    ("mount", errno.ENOSPC): "create the missing mount point, or raise the sysctl fs.mount-max",
-    ("mount", errno.ENOTDIR): "one of the volume and its mount point is a file, and the other a directory",
-}
+_CAUSES: Final = frozendict(
+    {
+        ("unshare", errno.EPERM): "a seccomp filter, a security module or a chroot forbids namespaces",
+        ("unshare", errno.EINVAL): "this kernel has no user namespaces",
+        ("unshare", errno.ENOSPC): "raise the sysctls user.max_user_namespaces and user.max_mnt_namespaces",
+        ("unshare", errno.EUSERS): "user namespaces are nested too deeply",
+        ("mount", errno.EPERM): "a seccomp filter or a security module forbids mounts",
+        ("mount", errno.EACCES): "a security module forbids mounts, or you can't enter that directory",
+        ("mount", errno.EINVAL): "the root is no mount point, as in a chroot, or the source is unbindable",
+        ("mount", errno.ENODEV): "this kernel has no tmpfs",
+        ("mount", errno.ENOSPC): "create the missing mount point, or raise the sysctl fs.mount-max",
+        (
+            "mount",
+            errno.ENOTDIR,
+        ): "one of the volume and its mount point is a file, and the other a directory",
+    }
+)
 """Explains the errors of unshare(2) and mount(2) whose own message is misleading."""
 
 _Mounts = dict[Path, tuple[str, str]]

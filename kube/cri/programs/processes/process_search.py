@@ -13,6 +13,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NoReturn
 
+lazy import psutil
+
+lazy from kube.cri.programs.processes import launcher, members
+
 _REFUSED_EXIT_CODE: Final = 3
 _INVERSE_PATTERN: Final = re.compile(r"-[a-z]*v[a-z]*|--inv\w*")
 _FORMAT_OPTION_PATTERN: Final = re.compile(r"-[aceflx]+")
@@ -21,8 +25,6 @@ _FORMAT_OPTION_PATTERN: Final = re.compile(r"-[aceflx]+")
 def main() -> None:
     import_path, containers, tool, *arguments = sys.argv[1:]
     sys.path += import_path.split(os.pathsep)
-    from kube.cri.programs.processes import launcher, members  # noqa: PLC0415  # needs the import path
-
     # Without the variable, an original that is another cluster's wrapper refuses instead of calling this one.
     folder = Path(os.environ.pop(launcher.TOOLS_VARIABLE))
     marks = [int(each.read_text() or -1) for each in folder.parent.glob(f"{containers}/mark")]
@@ -86,8 +88,6 @@ def _run_pidof(original: str, arguments: list[str], pids: set[int]) -> NoReturn:
 
 
 def _run_killall(arguments: list[str], pids: set[int]) -> NoReturn:
-    import psutil  # noqa: PLC0415  # needs the import path
-
     number: int = signal.SIGTERM
     names, flags = [], set()
     words = iter(arguments)

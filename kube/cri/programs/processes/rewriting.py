@@ -57,7 +57,7 @@ class PortAndPathRewriter:
         self._folders = folders
         self._paths = _paths_pattern(tuple(sorted(folders, key=len, reverse=True)))
 
-    def with_port(self, port: Callable[[int], int]) -> "PortAndPathRewriter":
+    def with_port(self, port: Callable[[int], int]) -> PortAndPathRewriter:
         return PortAndPathRewriter(self._declared, port, self._folders, self._peers)
 
     def rewrite_arguments(self, arguments: Sequence[str]) -> list[str]:

@@ -12,6 +12,9 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
+lazy from kube.cri.programs.processes.members import kill_members
+lazy from kube.cri.programs.processes.mount_points import remove_if_unused
+
 
 def main() -> None:
     groups: dict[int, int] = {}
@@ -34,12 +37,8 @@ def main() -> None:
                 os.killpg(group, signal.SIGKILL)
     sys.path += sys.argv[1:]
     try:
-        from kube.cri.programs.processes.members import kill_members  # noqa: PLC0415  # lazy import: needed only after a crash
-
         for mark in groups.values():
             kill_members(mark)
-
-        from kube.cri.programs.processes.mount_points import remove_if_unused  # noqa: PLC0415  # lazy import: needed only after a crash
 
         for path in mount_points:
             remove_if_unused(path)

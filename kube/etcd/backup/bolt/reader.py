@@ -79,7 +79,7 @@ class BoltDatabase:
         tree would make a traversal loop forever.
         """
 
-    def buckets(self) -> Iterator[tuple[bytes, "Bucket"]]:
+    def buckets(self) -> Iterator[tuple[bytes, Bucket]]:
         """Yields (name, bucket) for each top-level bucket. Raises CorruptFileError."""
         root = Bucket(self, self.meta.root, _ROOT_PARENT, None, 0)
         for name, value, flags, offset in root.iter_key_value_entries():
@@ -87,7 +87,7 @@ class BoltDatabase:
                 raise CorruptFileError(offset, "an entry of the root bucket is not a bucket")
             yield name, self.open_bucket(value, offset)
 
-    def open_bucket(self, value: memoryview, offset: int) -> "Bucket":
+    def open_bucket(self, value: memoryview, offset: int) -> Bucket:
         """Opens the bucket stored in the ``value`` of the element at ``offset``. Raises CorruptFileError."""
         if len(value) < BUCKET.size:
             raise CorruptFileError(offset, f"{len(value)} bytes are too few for a bucket")

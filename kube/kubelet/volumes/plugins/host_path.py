@@ -13,21 +13,25 @@ from kube.cri.interface import RuntimeServiceError
 from kube.kubelet.config import ExtraMount
 from kube.kubelet.volumes.plugins.interface import MountSource, Run, VolumeSetupContext
 
-_HOST_PATH_TYPE_CHECKS: Final = {
-    "Directory": ("-d", "directory"),
-    "File": ("-f", "file"),
-    "Socket": ("-S", "socket file"),
-    "CharDevice": ("-c", "character device"),
-    "BlockDevice": ("-b", "block device"),
-}
+_HOST_PATH_TYPE_CHECKS: Final = frozendict(
+    {
+        "Directory": ("-d", "directory"),
+        "File": ("-f", "file"),
+        "Socket": ("-S", "socket file"),
+        "CharDevice": ("-c", "character device"),
+        "BlockDevice": ("-b", "block device"),
+    }
+)
 """Maps each hostPath type to its shell test flag and its name in error messages."""
 _DETECT_FILE_TYPE_SCRIPT: Final = "".join(
     f'[ {flag} "$1" ] && echo {type_}; ' for type_, (flag, _) in _HOST_PATH_TYPE_CHECKS.items()
 ) + ('[ -e "$1" ] || echo missing')
-_CREATE_SCRIPT_BY_TYPE: Final = {
-    "DirectoryOrCreate": '[ -e "$1" ] || mkdir -p -m 755 "$1"',
-    "FileOrCreate": '[ -e "$1" ] || { : > "$1"; chmod 644 "$1"; }',
-}
+_CREATE_SCRIPT_BY_TYPE: Final = frozendict(
+    {
+        "DirectoryOrCreate": '[ -e "$1" ] || mkdir -p -m 755 "$1"',
+        "FileOrCreate": '[ -e "$1" ] || { : > "$1"; chmod 644 "$1"; }',
+    }
+)
 _PATHS_OF_THE_MACHINE: Final = (
     *("/proc", "/sys", "/lib/modules", "/usr/share/zoneinfo"),
     *("/etc/localtime", "/etc/machine-id", "/etc/os-release", "/etc/ssl/certs"),

@@ -10,13 +10,15 @@ from kube.kubelet.volumes.plugins import claim, empty_dir, host_path, image
 from kube.kubelet.volumes.plugins.interface import MountSource, VolumeSetupContext
 from kube.kubelet.volumes.plugins.unsupported import unsupported_volume_error
 
-PLUGINS: Final[Mapping[str, Callable[[Volume, VolumeSetupContext], Awaitable[MountSource]]]] = {
-    "empty_dir": empty_dir.set_up,
-    "ephemeral": claim.set_up_pvc_volume,
-    "host_path": host_path.set_up_host_path_volume,
-    "image": image.set_up,
-    "persistent_volume_claim": claim.set_up_pvc_volume,
-}
+PLUGINS: Final[Mapping[str, Callable[[Volume, VolumeSetupContext], Awaitable[MountSource]]]] = frozendict(
+    {
+        "empty_dir": empty_dir.set_up,
+        "ephemeral": claim.set_up_pvc_volume,
+        "host_path": host_path.set_up_host_path_volume,
+        "image": image.set_up,
+        "persistent_volume_claim": claim.set_up_pvc_volume,
+    }
+)
 """Maps each ``Volume`` source field to its plugin."""
 
 

@@ -22,12 +22,14 @@ from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unresolvable
 from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
 
-VOLUME_TOPOLOGY_LABELS: Final = {
-    "failure-domain.beta.kubernetes.io/zone": ZONE_LABEL,
-    "failure-domain.beta.kubernetes.io/region": REGION_LABEL,
-    ZONE_LABEL: ZONE_LABEL,
-    REGION_LABEL: REGION_LABEL,
-}
+VOLUME_TOPOLOGY_LABELS: Final = frozendict(
+    {
+        "failure-domain.beta.kubernetes.io/zone": ZONE_LABEL,
+        "failure-domain.beta.kubernetes.io/region": REGION_LABEL,
+        ZONE_LABEL: ZONE_LABEL,
+        REGION_LABEL: REGION_LABEL,
+    }
+)
 """Maps each volume topology label to its current name. If a node lacks a deprecated beta label, the current
 name is checked instead.
 """

@@ -104,7 +104,7 @@ class _Search[S, I]:
         done = sum(1 << at for at in best)
         return Verdict(False, self._operations(best), self._operations(self._candidates(done)), budget > 0)
 
-    def _operations(self, positions: "Sequence[int] | Iterator[int]") -> tuple[I, ...]:
+    def _operations(self, positions: Sequence[int] | Iterator[int]) -> tuple[I, ...]:
         return tuple(self._history[at].what for at in positions)
 
     def _candidates(self, done: int) -> Iterator[int]:

@@ -69,7 +69,7 @@ class State(Struct):
     changes: int = 0
     """The number of requests that have changed something, also those without a new revision."""
 
-    def copy(self) -> "State":
+    def copy(self) -> State:
         return replace(self, keys=dict(self.keys), leases=dict(self.leases), changes=self.changes + 1)
 
     def fingerprint(self) -> tuple[object, ...]:

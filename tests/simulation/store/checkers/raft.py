@@ -54,7 +54,7 @@ class Kept(Struct):
     def entry(self, index: int) -> Entry | None:
         return self.log[index - self.base - 1] if self.base < index <= self.last else None
 
-    def save(self, change: "Change") -> None:
+    def save(self, change: Change) -> None:
         if isinstance(change, RaftSnapshot):
             self.base, self.base_term, self.log = change.index, change.term, []
             return
@@ -65,7 +65,7 @@ class Kept(Struct):
             del self.log[entries[0].index - self.base - 1 :]
             self.log.extend(entries)
 
-    def copy(self) -> "Kept":
+    def copy(self) -> Kept:
         return Kept(self.base, self.base_term, list(self.log), self.term, self.vote)
 
 

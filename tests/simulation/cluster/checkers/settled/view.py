@@ -2,13 +2,11 @@
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 from kube.api.helpers.pods import is_pod_terminal
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import controller_of
-
-T = TypeVar("T")
 
 
 class View:
@@ -32,7 +30,7 @@ class View:
         self.excused: set[str] = set()
         """Never iterated over, because the order of a set depends on PYTHONHASHSEED."""
 
-    def of(self, kind: type[T]) -> list[T]:
+    def of[T](self, kind: type[T]) -> list[T]:
         return self._by_kind[kind]
 
     def excuse(self, pod: Pod) -> None:
