@@ -4,8 +4,6 @@
 run time, their values are strings in canonical form: plain ones for times, and those of `amounts` for the others.
 """
 
-from __future__ import annotations
-
 
 class TypingOnlyStrMetaclass(type):
     """A metaclass for `str` subclasses that exist only for type checking. Any string is an instance."""

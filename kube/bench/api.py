@@ -16,6 +16,7 @@ from msgspec import Struct
 from kube.base.durations import Span
 from kube.bench.errors import BenchmarkError
 from kube.bench.lifeline import start_child
+lazy from kube.base.arguments import require_lists
 
 
 class BenchmarkRow(Struct, frozen=True):
@@ -66,8 +67,6 @@ def run_benchmark(
     ``asyncio.to_thread``. Files are written only if ``results`` names a directory. A server requires
     ``yes=True``, unless it is one of kube-actors or kind on this machine. Raises BenchmarkError.
     """
-    from kube.base.arguments import require_lists  # noqa: PLC0415  # --against runs this package beside releases that lack it
-
     lists = {"up": up, "allow": allow}
     require_lists(
         "run_benchmark", **{name: each for name, each in lists.items() if not isinstance(each, str)}

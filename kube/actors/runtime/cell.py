@@ -7,7 +7,7 @@ from collections.abc import Callable, Container, Coroutine, Iterator
 from contextvars import copy_context
 from copy import copy
 from functools import partial
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from kube.actors.runtime.ask import Reply
 from kube.actors.runtime.behavior import Behavior, check_actor_settings, require_setting
@@ -28,8 +28,6 @@ from kube.base.errors import format_failure
 from kube.base.logging import USER, Checked, Logger, get_logger
 from kube.base.unpatched import asyncio
 
-C = TypeVar("C")
-
 _MAX_CRASH_TIMES: Final = 100
 
 
@@ -39,7 +37,7 @@ class ActorSystemServices(InstanceServices, Protocol):
     jitter: SeededRandom
     hooks: TaskOwner
 
-    def on_actor_stopped(self, cell: "ActorCell") -> None: ...
+    def on_actor_stopped(self, cell: ActorCell) -> None: ...
 
 
 class ActorCell:
@@ -47,7 +45,7 @@ class ActorCell:
 
     def __init__(
         self,
-        supervisor: "Supervisor",
+        supervisor: Supervisor,
         child: Child,
         factory: Callable[[], Behavior[Any]],
         mailbox: MailboxSpec | None,
@@ -110,7 +108,7 @@ class ActorCell:
             info.requests = instance.count_requests()
         return info
 
-    def get_or_create_children(self) -> "Supervisor":
+    def get_or_create_children(self) -> Supervisor:
         if self.children is None:
             plan = require_setting(self.actor, "supervision", Supervision)
             self.children = Supervisor(self.system, plan, self._on_child_given_up, parent=self.child)
@@ -122,7 +120,7 @@ class ActorCell:
             # No child is restarted any more, so one that is down would never finish its queue.
             self.children.abandon_drain()
 
-    def start_task(self, work: Coroutine[Any, Any, None], name: str) -> "asyncio.Task[None]":
+    def start_task(self, work: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
         return self.system.hooks.start(work, name=f"{self.path[1:]}/{name}")
 
     def _create_actor(self) -> Behavior[Any]:
@@ -283,7 +281,7 @@ class Supervisor:
         for cell, instruction in zip(cells, instructions, strict=True):
             cell.execute(instruction)
 
-    def spawn(
+    def spawn[C](
         self,
         factory: Callable[[], Behavior[C]],
         *,
@@ -296,7 +294,7 @@ class Supervisor:
         cell.start_nowait()
         return cell.ref
 
-    async def start(
+    async def start[C](
         self,
         factory: Callable[[], Behavior[C]],
         *,
