@@ -1,6 +1,9 @@
-"""Draws conditions from the source, removes each in a copy, and lists those that no test misses.
+"""Draws guards from the source, removes each in a copy, and lists those that no test misses.
 
-The tests first run once, to find those in which a condition makes a difference. Only these run again without it.
+It removes a condition, drops a keyword argument or an element of a key, or replaces a namespace by default or by all
+namespaces. A guard whose removal changes nothing goes into scripts/guards/equivalent.tsv, with the reason.
+
+The tests first run once, to find those in which a guard makes a difference. Only these run again without it.
 General mutation tools negate a condition instead, which almost any test notices.
 
 Without its guard, code may delete files or signal processes that it should leave alone. So run this in a container.
@@ -16,19 +19,20 @@ from pathlib import Path
 import pytest
 
 from scripts.guards import switch
-from scripts.guards.conditions import Guard, find_guards, instrument, list_lines, run_git
 from scripts.guards.judge import CAUGHT, Judge
+from scripts.guards.mutations import KINDS, Guard, find_guards, instrument, list_lines, run_git
 
 
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="make guards", description=__doc__)
     parser.add_argument("paths", nargs="*", default=["kube"], help="the files or folders to draw from")
     parser.add_argument("--since", metavar="COMMIT", help="draw only from the lines that have changed since")
+    parser.add_argument("--kinds", nargs="+", choices=KINDS, default=list(KINDS))
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--count", type=int, default=60)
-    parser.add_argument("--budget", type=float, default=60, help="the seconds of tests for each condition")
+    parser.add_argument("--budget", type=float, default=60, help="the seconds of tests for each guard")
     parser.add_argument("--jobs", type=int, default=3, help="the number of tests that run at a time")
-    parser.add_argument("--resume", action="store_true", help="skip conditions that an earlier run caught")
+    parser.add_argument("--resume", action="store_true", help="skip guards that an earlier run caught")
     parser.add_argument(
         "--tests", nargs=argparse.REMAINDER, default=[], help="pytest's arguments; by default all tests"
     )
@@ -54,18 +58,25 @@ def update_copy(copy: Path, guards: Sequence[Guard]) -> None:
             target.chmod(original.stat().st_mode)
 
 
+def read_equivalent_guards() -> dict[str, str]:
+    """Maps the names of guards to the reasons why their removal changes nothing."""
+    lines = Path(__file__).with_name("equivalent.tsv").read_text(encoding="utf-8").splitlines()
+    return dict(line.split("\t") for line in lines if not line.startswith("#"))
+
+
 def main() -> None:
     options = parse_arguments()
+    equivalent = read_equivalent_guards()
     population = [
         guard
         for name, lines in list_lines(options.paths, options.since).items()
         if name.endswith(".py")
-        for guard in find_guards(Path(name), Path(name).read_bytes())
-        if guard.node.lineno in lines
+        for guard in find_guards(Path(name), Path(name).read_bytes(), options.kinds)
+        if guard.node.lineno in lines and guard.name not in equivalent
     ]
     drawn = random.Random(options.seed).sample(population, min(options.count, len(population)))
     if not drawn:
-        sys.exit("There is no condition in these files: check the paths and --since.")
+        sys.exit("There is no guard in these files: check the paths and --since.")
     drawn.sort(key=lambda each: (each.path, each.node.lineno))
     copy, history = Path(".cache/guards/copy").absolute(), Path(".cache/guards/caught").absolute()
     caught = set(history.read_text().split()) if options.resume and history.exists() else set()

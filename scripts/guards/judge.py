@@ -12,8 +12,8 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from scripts.guards.conditions import Guard
 from scripts.guards.forks import Job, Run, run_jobs
+from scripts.guards.mutations import Guard
 
 CAUGHT = "caught"
 

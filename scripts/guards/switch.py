@@ -1,4 +1,4 @@
-"""What each instrumented condition calls. The copy imports it as ``guard_switch``, also in the tests' subprocesses."""
+"""What each instrumented guard calls. The copy imports it as ``guard_switch``, also in the tests' subprocesses."""
 
 import os
 from contextlib import suppress
@@ -20,10 +20,29 @@ def configure(guard: str, hits: str) -> None:
 def check(key: str, value: object, replacement: bool) -> bool:
     if key == removed or bool(value) == replacement:
         return replacement
+    _record_hit(key)
+    return not replacement
+
+
+def replace(key: str, value: object, replacement: str) -> object:
+    if key == removed:
+        return replacement
+    if type(value) is not str or value != replacement:
+        _record_hit(key)
+    return value
+
+
+def keep(key: str, /, **keyword: object) -> dict[str, object]:
+    if key == removed:
+        return {}
+    _record_hit(key)
+    return keyword
+
+
+def _record_hit(key: str) -> None:
     if hits_file and key not in _seen:
         _seen.add(key)
         with suppress(OSError):
             descriptor = _open(hits_file, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o666)
             _write(descriptor, f"{key}\n".encode())
             _close(descriptor)
-    return not replacement
