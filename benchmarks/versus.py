@@ -177,7 +177,8 @@ def run(report: Report, options: Namespace) -> None:
         kube_up(cluster, "--nodes=0")  # so that the first round does not compile Python's bytecode
     works = []
     for number in range(options.rounds):
-        for side, peer in reversed(sides) if number % 2 else sides:
+        order = reversed(sides) if number % 2 else sides
+        for side, peer in order:
             where, works = f"round {number + 1} of {options.rounds}, {SIDES[side]}", []
             report.progress(where)
             with programs() as cluster:

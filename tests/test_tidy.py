@@ -221,3 +221,28 @@ def test_no_two_classes_share_a_name() -> None:
             for name in re.findall(r"^class ([A-Z]\w*)", text, re.MULTILINE):
                 places[name].append(path)
     assert {name: paths for name, paths in places.items() if len(paths) > 1} == {}
+
+
+def find_loops_over_conditionals(text: str) -> list[int]:
+    return [
+        node.iter.lineno
+        for node in ast.walk(ast.parse(text))
+        if isinstance(node, ast.For | ast.AsyncFor | ast.comprehension) and isinstance(node.iter, ast.IfExp)
+    ]
+
+
+@pytest.mark.long
+def test_no_loop_ranges_over_a_conditional_expression() -> None:
+    """Write an ``if`` around the loop, or give the range a name."""
+    assert find_loops_over_conditionals("for a in b if c else ():\n    [d for d in (e if a else f)]") == [
+        1,
+        2,
+    ]
+    sources = [(name, text) for name, text in modules() if not name.startswith("tests/")]
+    assert [f"{name}:{line}" for name, text in sources for line in find_loops_over_conditionals(text)] == []
+
+
+def test_only_code_for_older_pythons_imports_from_the_future() -> None:
+    older = ("kube/cri/programs/hook/", "kube/sdk/programs/bootstrap.py")
+    guilty = [name for name, text in modules("kube/") if "from __future__" in text]
+    assert [name for name in guilty if not name.startswith(older)] == []

@@ -43,7 +43,8 @@ def run(report: Report, options: Namespace) -> None:
     plan = load_plan(options.size)
     create, _ = plan.steps
     for before in options.before:
-        for connections in options.connections if before == options.before[0] else (16,):
+        counts = options.connections if before == options.before[0] else (16,)
+        for connections in counts:
             name = f"{connections} connections, {before} pods before"
             for _ in report.runs(options.runs, name):
                 with new_target() as target, start_run(plan, target) as running:

@@ -178,7 +178,8 @@ def stalled_watcher(report: Report, target: Target, options: Namespace) -> None:
         watchers = Watchers(generator, target, "pod-0", options.watchers, WRITES_IN_TURN)
         watchers.single_writes(WRITES_IN_TURN)
         for turn in report.runs(-(-options.patches // WRITES_IN_TURN), "a stalled watcher"):
-            for is_stalled in (False, True) if turn % 2 else (True, False):
+            order = (False, True) if turn % 2 else (True, False)
+            for is_stalled in order:
                 with one_more_watcher(other, is_stalled=is_stalled):
                     latencies[is_stalled] += watchers.single_writes(WRITES_IN_TURN).latencies
     for rank in (50, 99):

@@ -110,7 +110,8 @@ def describe_old_etcd(version: str) -> str | None:
 
 def find_etcd(given: Path | None, *folders: Path) -> Path:
     """Raises BenchmarkError."""
-    for candidate in (given,) if given else (*(each / "etcd" for each in folders), *packaged_etcd(), "etcd"):
+    candidates = (given,) if given else (*(each / "etcd" for each in folders), *packaged_etcd(), "etcd")
+    for candidate in candidates:
         if found := shutil.which(candidate):
             return Path(found).absolute()
     if given:

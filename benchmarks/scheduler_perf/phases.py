@@ -208,8 +208,11 @@ class Phases:
             for each in objects:
                 await self._client.create(each)
             await asyncio.sleep(churn.seconds)
-            for each in objects if churn.recreates else ():
-                await self._client.delete(type(each), each.metadata.name, namespace=each.metadata.namespace)
+            if churn.recreates:
+                for each in objects:
+                    await self._client.delete(
+                        type(each), each.metadata.name, namespace=each.metadata.namespace
+                    )
 
     async def check(self, *, events: bool) -> None:
         """Raises AssertionError unless every measured pod is on an allowed node and, with ``events``, has an Event."""

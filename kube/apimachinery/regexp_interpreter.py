@@ -149,8 +149,10 @@ def _possible_next_instructions(program: Program, here: int, counters: int) -> l
     if step is None:
         loop: Any = program[here + 1]
         return [(1, counters * loop.radix)]
+    if isinstance(step, int):
+        return [(step, counters)]
     if not isinstance(step, _RepetitionInstruction):
-        return [(by, counters) for by in ((step,) if isinstance(step, int) else step)]
+        return [(by, counters) for by in step]
     # The counters of nested loops are packed into one integer, like digits.
     outer, count = divmod(counters, step.radix)
     again = [(1, counters + (count < step.radix - 1))] * (count != step.most)

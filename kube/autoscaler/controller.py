@@ -231,18 +231,19 @@ class ClusterAutoscaler:
         cool_down_end = max(
             self._last_scale_up + self._options.delay_after_add, actuator.last_failure + _DELAY_AFTER_FAILURE
         )
-        for name, since in planner.unneeded.items() if self._environment.monotonic() >= cool_down_end else ():
-            node, group = nodes[name]
-            is_due = now - since >= (
-                self._options.unneeded_time if is_node_ready(node) else _SCALE_DOWN_UNREADY_SECONDS
-            )
-            is_drain = bool(pods_to_move(self._snapshot.pods_on(name)))
-            is_busy = len(actuator.deletions) >= _MAX_DELETIONS or (
-                is_drain and any(each.is_drain for each in actuator.deletions.values())
-            )
-            if is_due and not is_busy and spare[group] > 0:
-                spare[group] -= 1
-                await actuator.start_node_deletion(node, is_drain=is_drain)
+        if self._environment.monotonic() >= cool_down_end:
+            for name, since in planner.unneeded.items():
+                node, group = nodes[name]
+                is_due = now - since >= (
+                    self._options.unneeded_time if is_node_ready(node) else _SCALE_DOWN_UNREADY_SECONDS
+                )
+                is_drain = bool(pods_to_move(self._snapshot.pods_on(name)))
+                is_busy = len(actuator.deletions) >= _MAX_DELETIONS or (
+                    is_drain and any(each.is_drain for each in actuator.deletions.values())
+                )
+                if is_due and not is_busy and spare[group] > 0:
+                    spare[group] -= 1
+                    await actuator.start_node_deletion(node, is_drain=is_drain)
         writes = 0
         for name, (node, _) in nodes.items():
             if name not in actuator.deletions and writes < _MAX_TAINT_UPDATES_PER_SCAN:

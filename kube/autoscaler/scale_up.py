@@ -91,7 +91,9 @@ async def estimate_scale_up(
         return sum(snapshot.pod_requests(pod).get(resource, 0) / size for resource, size in sizes.items())
 
     async def schedule_on_new_node(pod: Pod) -> bool:
-        for zone in group.zones_by_fewest_nodes(zones) if len(added) < limit else ():
+        if len(added) >= limit:
+            return False
+        for zone in group.zones_by_fewest_nodes(zones):
             mark, node = snapshot.savepoint(), _build_template_node(group, len(added), zone)
             snapshot.add_node(node)
             if await snapshot.schedule(pod, (node.metadata.name,)):

@@ -16,5 +16,6 @@ def find_nearest_name(name: str, known: Iterable[str], similarity: float = SIMIL
 
 def format_suggestion(name: str, known: Iterable[str]) -> str:
     """Returns text to append to an error message, or an empty string."""
-    near = find_nearest_name(name, known)
-    return near and f": did you mean {near}?"
+    if near := find_nearest_name(name, known):
+        return f": did you mean {near}?"
+    return ""

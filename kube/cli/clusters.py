@@ -30,7 +30,8 @@ COLUMNS: Final = ("name", "status", "server", "nodes", "store", "kubeconfig")
 
 def validate_cluster_name(_context: click.Context, _parameter: click.Parameter, value: Any) -> Any:
     """A click callback. Raises click.BadParameter."""
-    for name in (value,) if isinstance(value, str) else value or ():
+    names = (value,) if isinstance(value, str) else value or ()
+    for name in names:
         try:
             check_cluster_name(name)
         except ValueError as error:

@@ -122,17 +122,19 @@ def _read_serving_certificate(given: Any) -> tuple[bytes, bytes]:
     )
 
 
+def _read_public_keys(paths: Any) -> tuple[object, ...]:
+    if isinstance(paths, bytes | str | os.PathLike):
+        paths = [paths]
+    return tuple(key for path in paths for key in _read_key_from_file_or_pem(path, load_public_keys))
+
+
 _AUTHENTICATION_FILE_READERS: Final[Mapping[str, Callable[[Any], object]]] = frozendict(
     {
         "client_ca": lambda path: _read_key_from_file_or_pem(path, pem.normalize_certificates),
         "signing_key": lambda path: _read_key_from_file_or_pem(
             path, lambda data: SigningKey(pem.normalize_private_key(data))
         ),
-        "other_keys": lambda paths: tuple(
-            key
-            for path in ([paths] if isinstance(paths, bytes | str | os.PathLike) else paths)
-            for key in _read_key_from_file_or_pem(path, load_public_keys)
-        ),
+        "other_keys": _read_public_keys,
         "webhook": lambda path: ReviewWebhook(target=_read_webhook_kubeconfig(path)),
     }
 )

@@ -119,8 +119,9 @@ class PodGarbageCollector:
         }
         await rest()
         terminating = [pod for pod in pods if pod.metadata.deletion_timestamp is not None]
-        for pod in find_out_of_service_pods(terminating, self._nodes.list()) if terminating else ():
-            doomed[pod.metadata.uid] = (pod, "out-of-service")
+        if terminating:
+            for pod in find_out_of_service_pods(terminating, self._nodes.list()):
+                doomed[pod.metadata.uid] = (pod, "out-of-service")
         await rest()
         for pod in await self._find_orphaned_pods():
             doomed[pod.metadata.uid] = (pod, "orphaned")

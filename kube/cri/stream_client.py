@@ -110,7 +110,8 @@ async def run_remote_command(channels: SpdyChannels, terminal: Terminal) -> int:
     async with TaskOwner("command", on_error=on_task_error) as tasks:
         typed = await channels.open_channel({"streamtype": "stdin"}) if terminal.has_stdin else None
         outputs = []
-        for name in ("stdout",) if terminal.is_tty else ("stdout", "stderr"):
+        stream_names = ("stdout",) if terminal.is_tty else ("stdout", "stderr")
+        for name in stream_names:
             printed = await channels.open_channel({"streamtype": name})
             outputs.append(
                 tasks.start(_copy_to_terminal(printed, terminal, error=name == "stderr"), name=name)

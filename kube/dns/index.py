@@ -123,10 +123,11 @@ def _pod_namespace_ip_keys(pod: Pod | None) -> list[Key]:
 def _extract_ready_endpoints(found: EndpointSlice) -> ReadySliceEndpoints:
     """Returns a slice's ready endpoints. Unknown readiness counts as ready. FQDN slices yield no addresses."""
     hosts: dict[str, list[str]] = {}
-    for endpoint in () if found.address_type == "FQDN" else found.endpoints:
-        if endpoint.conditions.ready is not False:
-            for ip in dict.fromkeys(normalize_ips(endpoint.addresses)):
-                hosts.setdefault(endpoint.hostname or hostname_from_ip(ip), []).append(ip)
+    if found.address_type != "FQDN":
+        for endpoint in found.endpoints:
+            if endpoint.conditions.ready is not False:
+                for ip in dict.fromkeys(normalize_ips(endpoint.addresses)):
+                    hosts.setdefault(endpoint.hostname or hostname_from_ip(ip), []).append(ip)
     ports = [normalize_port(each.name, each.protocol, each.port) for each in found.ports]
     return ReadySliceEndpoints(hosts, ports or (_NO_PORT,))
 

@@ -4,7 +4,7 @@ https://github.com/kubernetes/dns/blob/master/docs/specification.md
 Where the schema allows a choice, the answers match CoreDNS with kubeadm's configuration.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_address
 from typing import Final, NamedTuple
 
@@ -168,8 +168,8 @@ class Zone:
             ResolvedAddress(f"{each}.{name}", ip, port.number)
             for endpoints in self._index.endpoints(key)
             for port in _filter_ports(endpoints.ports, wanted)
-            for each in ((host,) if host else endpoints.hosts)
-            for ip in endpoints.hosts.get(each, ())
+            for each, ips in _select_hosts(endpoints.hosts, host)
+            for ip in ips
         ] or None
 
 
@@ -213,3 +213,10 @@ def _is_address(text: str) -> bool:
     except ValueError:
         return False
     return True
+
+
+def _select_hosts[T](hosts: Mapping[str, Sequence[T]], wanted: str) -> Iterable[tuple[str, Sequence[T]]]:
+    """An empty name selects all hosts."""
+    if wanted:
+        return [(wanted, hosts.get(wanted, ()))]
+    return hosts.items()

@@ -114,7 +114,9 @@ class SkippedAdmission:
                 yield _describe_hook(hook, "new pods")
         namespace = self._namespaces.get(pod.metadata.namespace)
         selected = {f"{key}={value}" for key, value in pod.spec.node_selector.items()}
-        for key, value in namespace.metadata.annotations.items() if namespace else ():
+        if not namespace:
+            return
+        for key, value in namespace.metadata.annotations.items():
             is_applied = bool(last_admitted)
             if key.endswith("/node-selector"):
                 is_applied = selected.issuperset(value.replace(",", " ").split())

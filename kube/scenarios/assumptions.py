@@ -62,9 +62,10 @@ class Contradictions:
         }
 
     def check_pod(self, pod: Pod) -> Iterator[Omission]:
-        for stub in build_pod_dependency_stubs(pod.metadata.namespace, pod.spec) if self._missing else ():
-            if (name := object_reference(stub)) in self._missing:
-                yield Omission("absent-object", f"a pod reports that {name} does not exist")
+        if self._missing:
+            for stub in build_pod_dependency_stubs(pod.metadata.namespace, pod.spec):
+                if (name := object_reference(stub)) in self._missing:
+                    yield Omission("absent-object", f"a pod reports that {name} does not exist")
         for each in (*pod.spec.init_containers, *pod.spec.containers):
             if each.image in self._unavailable_images:
                 yield Omission("absent-object", f"a pod reports that the image {each.image} can't be pulled")

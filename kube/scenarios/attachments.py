@@ -74,13 +74,14 @@ class SingleNodeVolumes:
         """See ``kube.kubelet.node.state.VolumeAttacher``."""
         client = self._cluster.reader
         volumes, namespace, errors = self._find_inline_disks(pod), pod.metadata.namespace, []
-        for name, _ in iter_pod_pvcs(pod) if self._has_disks else ():
-            with suppress(NotFoundError):  # the kubelet reports a missing PVC itself
-                claim = await client.get(PersistentVolumeClaim, name, namespace=namespace)
-                if (bound := claim.spec.volume_name) and self.is_single_node(
-                    found := await client.get(PersistentVolume, bound)
-                ):
-                    volumes[bound] = found
+        if self._has_disks:
+            for name, _ in iter_pod_pvcs(pod):
+                with suppress(NotFoundError):  # the kubelet reports a missing PVC itself
+                    claim = await client.get(PersistentVolumeClaim, name, namespace=namespace)
+                    if (bound := claim.spec.volume_name) and self.is_single_node(
+                        found := await client.get(PersistentVolume, bound)
+                    ):
+                        volumes[bound] = found
         for name, volume in volumes.items():
             attachment = self._attach(name, pod)
             if attachment.node != pod.spec.node_name:

@@ -234,7 +234,9 @@ class Coverage:
                 volumes.append(volume)
             else:
                 yield Omission("volume", f"the dump lacks the PersistentVolume {claim.spec.volume_name}")
-        for volume in volumes if self._origin and self._origin.may_lack(CSINode) else ():
+        if not (self._origin and self._origin.may_lack(CSINode)):
+            return
+        for volume in volumes:
             if source := translate_pv_to_csi(volume).spec.csi:
                 yield Omission("absent-object", f"the CSINodes, which limit the disks of {source.driver}")
 
@@ -366,7 +368,8 @@ def _iter_parts[T](value: object, kind: type[T]) -> Iterator[T]:
     if isinstance(value, kind):
         yield value
     elif isinstance(value, Struct | tuple):
-        for each in astuple(value) if isinstance(value, Struct) else value:
+        parts = astuple(value) if isinstance(value, Struct) else value
+        for each in parts:
             yield from _iter_parts(each, kind)
 
 
@@ -425,7 +428,9 @@ def find_dump_omissions(
 
 def find_pending_scale_ups(origin: SourceCluster, loaded: Collection[str]) -> Iterator[tuple[str, Omission]]:
     """Yields the workloads that are below their autoscaler's minimum. It runs only for those that are ``loaded``."""
-    for obj in origin.stored.values() if origin.is_dump and origin.min_replicas else ():
+    if not (origin.is_dump and origin.min_replicas):
+        return
+    for obj in origin.stored.values():
         name = object_reference(obj)
         least = origin.min_replicas.get(name, 0)
         if (

@@ -229,7 +229,9 @@ class _ScenarioJudge:
             if names is None or name in names:
                 self._record([name], Omission("unfinished", why))
         measured = {each.name for each in self._result.availability}
-        for each in self._trial.input_pods if names is None else ():
+        if names is not None:
+            return
+        for each in self._trial.input_pods:
             if each.is_displaced and each.workload == each.subject and each.subject not in measured:
                 self._record([each.subject], Omission("unfinished", "no controller creates it again"))
 

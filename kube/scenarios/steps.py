@@ -359,7 +359,8 @@ class AdminActionRunner:
     async def _drain_one_by_one(self, nodes: Sequence[Node], step: AdminAction, whole: int) -> bool:
         """Drains the nodes one at a time, and returns whether that succeeded for all of them."""
         removes, completed = step.each == "remove", True
-        for node in sorted(nodes, key=self._node_removal_sort_key) if removes else nodes:
+        ordered = sorted(nodes, key=self._node_removal_sort_key) if removes else nodes
+        for node in ordered:
             name = node.metadata.name
             entry = self._add_step_result(f"{'remove' if removes else 'drain'} {name}", name)
             is_done = await self._drain_single_node(

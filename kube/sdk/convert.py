@@ -49,7 +49,8 @@ def to_yaml(obj: Struct | Iterable[Struct]) -> str:
     # A dict or a pydantic model is one object, though iterable.
     if not isinstance(obj, Struct) and (hasattr(obj, "keys") or hasattr(obj, "model_dump")):
         return to_yaml([cast("Any", obj)])
-    trees = [to_dict(each) for each in (obj if isinstance(obj, Iterable) else (obj,))]
+    objects = obj if isinstance(obj, Iterable) else (obj,)
+    trees = [to_dict(each) for each in objects]
     for tree in trees:
         tree.get("metadata", {}).pop("managedFields", None)
     return "---\n".join(map(writer.write, trees))

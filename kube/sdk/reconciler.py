@@ -115,7 +115,8 @@ class FunctionReconciler:
         plan = self.plan
 
         def watch(resource: Resource, keys: Keys[Any], label_selector: str = "") -> Iterator[Watch[Any]]:
-            for namespace in plan.namespaces if resource.namespaced and plan.namespaces else ("",):
+            watched = plan.namespaces if resource.namespaced and plan.namespaces else ("",)
+            for namespace in watched:
                 yield Watch(resource.gvr, keys, namespace=namespace, label_selector=label_selector)
 
         def watch_related(resource: Resource, keys: Keys[Any]) -> Iterator[Watch[Any]]:

@@ -155,7 +155,8 @@ def _list_referenced_keys(reference: Related, obj: Any) -> list[str]:
     result = reference.function(obj)
     is_several = isinstance(result, Iterable) and not isinstance(result, str)
     keys = []
-    for name in result if is_several else (result,):
+    names = result if is_several else (result,)
+    for name in names:
         if not isinstance(name, str | None):
             raise TypeError(
                 f"it has to return a name, several names or None, but returned {type(name).__name__}"

@@ -272,7 +272,9 @@ def _infer_service_cidr(inventory: DumpInventory) -> str | None:
     Returns None if the default range fits.
     """
     for found in inventory.list_by_kind(ServiceCIDR):
-        for cidr in found.spec.cidrs if found.metadata.name == "kubernetes" else ():
+        if found.metadata.name != "kubernetes":
+            continue
+        for cidr in found.spec.cidrs:
             with suppress(ValueError):  # skip IPv6 CIDRs
                 return str(IPv4Network(cidr))
     addresses = {}

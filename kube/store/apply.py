@@ -220,7 +220,8 @@ class StateMachine:
     def _plan_txn(self, txn: Txn, selected: list[Put | DeleteRange | Range]) -> _TxnPlan:
         """Also appends the plan's operations to ``selected``, in order and without their nesting."""
         plan = _TxnPlan(self._evaluate_compares(txn.compares), [])
-        for op in txn.success if plan.succeeded else txn.failure:
+        branch = txn.success if plan.succeeded else txn.failure
+        for op in branch:
             if isinstance(op, Txn):
                 plan.ops.append(self._plan_txn(op, selected))
             else:

@@ -203,11 +203,12 @@ async def _explain_pod(
             return None
 
     meta, logs = pod.metadata, {}
-    claims = {
-        name: await read_or_none(client.get(PersistentVolumeClaim, name, namespace=meta.namespace))
-        for name in (pod_pvc_names(pod) if not pod.spec.node_name else ())
-        if name
-    }
+    claims = {}
+    if not pod.spec.node_name:
+        for name in filter(None, pod_pvc_names(pod)):
+            claims[name] = await read_or_none(
+                client.get(PersistentVolumeClaim, name, namespace=meta.namespace)
+            )
     for container, is_previous in islice(_iter_failed_containers(pod), _MAX_CONTAINER_LOGS):
         if read_log is not None:
             text = await read_or_none(read_log(pod, container, is_previous))
@@ -319,12 +320,13 @@ async def _redact_findings(
 ) -> tuple[WhyFinding, ...]:
     """Redacts the values of the pod's Secrets, because findings quote the output of containers and probes."""
     secrets, unread = [], []
-    for name in sorted(set(filter(None, pod_secret_names(pod)))) if found else ():
-        try:
-            secrets.append(await client.get(Secret, name, namespace=pod.metadata.namespace))
-        except ApiError as error:  # the user may be allowed to read logs but not Secrets
-            if not is_not_found(error):
-                unread.append(name)
+    if found:
+        for name in sorted(set(filter(None, pod_secret_names(pod)))):
+            try:
+                secrets.append(await client.get(Secret, name, namespace=pod.metadata.namespace))
+            except ApiError as error:  # the user may be allowed to read logs but not Secrets
+                if not is_not_found(error):
+                    unread.append(name)
     if unread:
         note = f"(The log is left out, because the Secret {unread[0]} can't be read and masked. Use kubectl logs.)"
         found = tuple(replace(each, lines=(note,)) if each.lines else each for each in found)

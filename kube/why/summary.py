@@ -68,6 +68,7 @@ def summarize_scheduling_decision(made: SchedulingDecision, other: str = "") -> 
     )
     other = other or ("" if fits or explanation.message else made.node)
     weights = explanation.weights
+    plugins = list(shown[0].scores) if shown else []
     return SchedulingDecisionSummary(
         title=f"Why {made.node or 'no node'}: {_format_decision_headline(made, fitting)}."
         if made.node or not fitting
@@ -82,7 +83,7 @@ def summarize_scheduling_decision(made: SchedulingDecision, other: str = "") -> 
                 tuple(weights[plugin] * node.scores[plugin] for node in shown),
                 tuple(node.raw[plugin] for node in shown),
             )
-            for plugin in (shown[0].scores if shown else ())
+            for plugin in plugins
         ),
         rejected=sum(map(len, rejections.values())),
         reasons=tuple(

@@ -249,8 +249,8 @@ async def test_the_content_outlives_the_deletion_for_a_while(cluster):
     assert loop.time() - began >= delay
 
 
-async def test_a_refused_finalization_is_left_to_the_queue(cluster):
-    """The queue pauses before it repeats a reconcile, so a reconcile itself tries only once."""
+async def test_a_reconcile_tries_only_once_to_finalize_a_namespace(cluster):
+    """The queue pauses before it repeats a reconcile, which a loop inside the reconcile would not."""
     attempts, attempts_of_reconciles = [], []
 
     class Refused:

@@ -119,11 +119,12 @@ class LoadBalancers(ControllerActor):
                 f"spec.loadBalancerIP {asked} is not in 127.0.0.0/8; remove it, or choose such an address"
             )
         problem = ""
-        for address in (
+        candidates = (
             (asked,)
             if asked
             else islice(self._candidate_addresses(key, service, LOOPBACK_ADDRESS_RANGE), MAX_ADDRESS_ATTEMPTS)
-        ):
+        )
+        for address in candidates:
             if key not in self._ports or self._ports[key].address != address:
                 await self._release_address(key)
                 self._ports[key] = LoopbackPorts(address, nodes, self.context.clock)

@@ -157,4 +157,6 @@ class LoopbackPorts:
     def _get_endpoints_for_client(self, target: ForwardingTarget | None, client: str) -> Sequence[Address]:
         if target is None or not Frontend((), target.source_ranges).accepts(client):
             return ()
-        return [(ip, target.port) for ip in ([target.ip] if target.ip else self._nodes.running_node_ips())]
+        if target.ip:
+            return [(target.ip, target.port)]
+        return [(ip, target.port) for ip in self._nodes.running_node_ips()]

@@ -82,7 +82,9 @@ def _matched_resources(policy: ValidatingAdmissionPolicy) -> Iterable[tuple[str,
     and subresources are skipped.
     """
     constraints = policy.spec.match_constraints
-    for rule in constraints.resource_rules if constraints else ():
+    if not constraints:
+        return
+    for rule in constraints.resource_rules:
         if not any("*" in name for name in (*rule.api_groups, *rule.api_versions)):
             resources = (name for name in sorted(rule.resources) if "*" not in name and "/" not in name)
             yield from islice(

@@ -177,12 +177,13 @@ class _CompiledRuleNode:
                 if name in new:
                     schema = None if place.around is None and name in NEVER_RATCHETED else node.schema
                     yield node, _ValueWithOldValue(at.child(name), new[name], before.get(name), place, schema)
-            for name, value in new.items() if elements else ():
-                if name not in self.schema.properties and elements:
-                    yield (
-                        elements,
-                        _ValueWithOldValue(at.key(name), value, before.get(name), place, elements.schema),
-                    )
+            if elements:
+                for name, value in new.items():
+                    if name not in self.schema.properties:
+                        yield (
+                            elements,
+                            _ValueWithOldValue(at.key(name), value, before.get(name), place, elements.schema),
+                        )
 
 
 class _RuleEvaluator:

@@ -38,10 +38,11 @@ def make_field_defaulter(**defaults: Any) -> Default:
 
     def apply_defaults(obj: Any) -> Any:
         changes: dict[str, Any] | None = None
-        for name, nothing, value in list_unset_and_default_values(obj.__class__) if values else ():
-            if getattr(obj, name) == nothing:
-                changes = changes or {}
-                changes[name] = value
+        if values:
+            for name, nothing, value in list_unset_and_default_values(obj.__class__):
+                if getattr(obj, name) == nothing:
+                    changes = changes or {}
+                    changes[name] = value
         for name, default in functions:
             if given := getattr(obj, name):
                 filled = apply_default_to_each(given, default) if given.__class__ is tuple else default(given)

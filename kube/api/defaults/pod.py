@@ -183,9 +183,10 @@ def default_pod_level_resources(spec: v1.PodSpec, features: EnabledFeatureGates 
     for name, quantity in limits.items():
         if is_pod_level_resource(name):
             requests.setdefault(name, quantity)
-    for name, quantity in to_quantities(container_limits(spec)).items() if is_fixed else ():
-        if is_pod_level_resource(name) and name in requests and all_containers_have_limit(spec, name):
-            limits.setdefault(name, max(quantity, requests[name], key=parse_quantity))
+    if is_fixed:
+        for name, quantity in to_quantities(container_limits(spec)).items():
+            if is_pod_level_resource(name) and name in requests and all_containers_have_limit(spec, name):
+                limits.setdefault(name, max(quantity, requests[name], key=parse_quantity))
     return replace(spec, resources=replace(stated, limits=limits, requests=requests))
 
 

@@ -53,9 +53,10 @@ def _default_volume_projection(projection: v1.VolumeProjection) -> Any:
     token, downward = projection.service_account_token, projection.downward_api
     if token is not None and token.expiration_seconds is None:
         return _PROJECTION(projection)
-    for file in () if downward is None else downward.items:
-        if file.field_ref is not None and not file.field_ref.api_version:
-            return _PROJECTION(projection)
+    if downward is not None:
+        for file in downward.items:
+            if file.field_ref is not None and not file.field_ref.api_version:
+                return _PROJECTION(projection)
     return projection
 
 

@@ -66,11 +66,12 @@ def _volume_attributes_class_names(claim: v1.PersistentVolumeClaim) -> list[str]
 def _has_cross_namespace_affinity(pod: v1.Pod) -> bool:
     affinity = pod.spec.affinity
     terms: list[v1.PodAffinityTerm] = []
-    for each in () if affinity is None else (affinity.pod_affinity, affinity.pod_anti_affinity):
-        if each is not None:
-            terms += each.required_during_scheduling_ignored_during_execution
-            terms += (
-                weighted.pod_affinity_term
-                for weighted in each.preferred_during_scheduling_ignored_during_execution
-            )
+    if affinity is not None:
+        for each in (affinity.pod_affinity, affinity.pod_anti_affinity):
+            if each is not None:
+                terms += each.required_during_scheduling_ignored_during_execution
+                terms += (
+                    weighted.pod_affinity_term
+                    for weighted in each.preferred_during_scheduling_ignored_during_execution
+                )
     return any(term.namespaces or term.namespace_selector is not None for term in terms)

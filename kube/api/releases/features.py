@@ -170,9 +170,10 @@ def resolve_features(
         _validate_gate_setting(name, defaults.version, is_on=is_on)
     if defaults is LATEST:
         chosen |= _pod_group_gates(chosen, runtime_config or {})
-    for name, gate in FEATURE_SPECS.items() if stages else ():
-        if (stage := gate.stage_in_version(defaults.version)) in stages:
-            chosen.setdefault(name, stages[stage])
+    if stages:
+        for name, gate in FEATURE_SPECS.items():
+            if (stage := gate.stage_in_version(defaults.version)) in stages:
+                chosen.setdefault(name, stages[stage])
     found = (
         EnabledFeatureGates(name for name in FEATURE_SPECS if chosen.get(name, name in defaults))
         if chosen

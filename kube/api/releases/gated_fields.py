@@ -54,21 +54,20 @@ def _build_field_tree(
     if key not in known:
         known[key] = ()
         found = []
-        for field in (
-            () if package == "meta/v1" or name == _SKIPPED_RECURSIVE_TYPE else schema.fields_of(package, name)
-        ):
-            full, kind = f"{key[0]}.{field.json}", field.type
-            nested = min(depth + 1, _MAX_NESTING) if kind.name == name else 0
-            inner = (
-                _build_field_tree(kind.package, kind.name, wanted, known, nested)
-                if kind.is_struct and full not in wanted
-                else ()
-            )
-            if inner or full in wanted:
-                cls = getattr(import_module(f"kube.api.types.{package.replace('/', '_')}"), name)
-                attribute = cls.__struct_fields__[cls.__struct_encode_fields__.index(field.json)]
-                container = "".join(kind.wrappers).replace("*", "")
-                found.append(_FieldNode(full, attribute, getattr(cls(), attribute), container, inner))
+        if package != "meta/v1" and name != _SKIPPED_RECURSIVE_TYPE:
+            for field in schema.fields_of(package, name):
+                full, kind = f"{key[0]}.{field.json}", field.type
+                nested = min(depth + 1, _MAX_NESTING) if kind.name == name else 0
+                inner = (
+                    _build_field_tree(kind.package, kind.name, wanted, known, nested)
+                    if kind.is_struct and full not in wanted
+                    else ()
+                )
+                if inner or full in wanted:
+                    cls = getattr(import_module(f"kube.api.types.{package.replace('/', '_')}"), name)
+                    attribute = cls.__struct_fields__[cls.__struct_encode_fields__.index(field.json)]
+                    container = "".join(kind.wrappers).replace("*", "")
+                    found.append(_FieldNode(full, attribute, getattr(cls(), attribute), container, inner))
         known[key] = tuple(found)
     return known[key]
 
@@ -80,7 +79,11 @@ def _has_set_field(obj: Any, steps: Collection[_FieldNode]) -> bool:
             continue
         if not step.inner:
             return True
-        for each in value.values() if step.container == "map" else value if step.container else (value,):
+        if step.container == "map":
+            value = value.values()
+        elif not step.container:
+            value = (value,)
+        for each in value:
             if _has_set_field(each, step.inner):
                 return True
     return False

@@ -20,7 +20,9 @@ def count_indexes(text: str, completions: int) -> int:
     the list is malformed.
     """
     total, last = 0, None
-    for interval in text.split(",") if text else ():
+    if not text:
+        return total
+    for interval in text.split(","):
         first, end = _parse_interval(interval, completions)
         if last is not None and last >= first:
             raise MalformedIndexListError(f"non-increasing order, previous: {last}, current: {first}")
@@ -62,8 +64,10 @@ def find_overlapping_index(completed: str, failed: str, completions: int) -> int
 
 
 def _parse_valid_intervals(text: str, completions: int) -> list[tuple[int, int]]:
-    found = []
-    for interval in text.split(",") if text else ():
+    found: list[tuple[int, int]] = []
+    if not text:
+        return found
+    for interval in text.split(","):
         try:
             found.append(_parse_interval(interval, completions))
         except MalformedIndexListError:

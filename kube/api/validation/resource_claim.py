@@ -175,7 +175,8 @@ def _validate_references(references: tuple[str, ...], requests: Requests, field:
 def _validate_reference(name: str, requests: Requests, field: Field) -> None:
     request, slash, alternative = name.partition("/")
     if "/" not in alternative:
-        for part in (request, alternative) if slash else (request,):
+        parts = (request, alternative) if slash else (request,)
+        for part in parts:
             field.check(part, names.check_dns1123_label)
         if request in requests and (not slash or alternative in requests[request]):
             return

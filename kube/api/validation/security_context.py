@@ -111,7 +111,9 @@ def _validate_no_privilege_escalation(context: v1.SecurityContext, field: Field)
         field.report_invalid(
             context, "cannot set `allowPrivilegeEscalation` to false and `privileged` to true"
         )
-    for capability in context.capabilities.add if context.capabilities is not None else ():
+    if context.capabilities is None:
+        return
+    for capability in context.capabilities.add:
         if capability == "CAP_SYS_ADMIN":
             detail = "cannot set `allowPrivilegeEscalation` to false and `capabilities.Add` CAP_SYS_ADMIN"
             field.report_invalid(context, detail)

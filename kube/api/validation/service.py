@@ -166,8 +166,9 @@ def _validate_load_balancer_fields(service: v1.Service, field: Field) -> None:
         at = field.child("metadata", "annotations").key(_SOURCE_RANGES)
         if not balanced:
             at.forbidden(_LOAD_BALANCER_ONLY_MESSAGE)
-        for text in annotation.strip().split(",") if annotation.strip() else ():
-            at.check(text.strip(), checks.make_legacy_cidr_validator(field))
+        if annotation.strip():
+            for text in annotation.strip().split(","):
+                at.check(text.strip(), checks.make_legacy_cidr_validator(field))
     if spec.allocate_load_balancer_node_ports is not None and not balanced:
         field.child("spec", "allocateLoadBalancerNodePorts").forbidden(_LOAD_BALANCER_ONLY_MESSAGE)
     if spec.allocate_load_balancer_node_ports is None and balanced:

@@ -58,7 +58,9 @@ def _warn_on_service_account_update(new: v1.ServiceAccount, old: v1.ServiceAccou
 
 
 def _warn_about_runtime_class(obj: RuntimeClass, field: Field) -> None:
-    for key in obj.scheduling.node_selector if obj.scheduling is not None else ():
+    if obj.scheduling is None:
+        return
+    for key in obj.scheduling.node_selector:
         if key in DEPRECATED:
             field.child("scheduling", "nodeSelector").warn(DEPRECATED[key])
 

@@ -27,7 +27,9 @@ def warn_about_pod_containers(
     annotated = bool(annotations) and has_container_annotations(annotations)
     ports: list[tuple[Field, v1.ContainerPort]] = []
     for name, containers in (("initContainers", spec.init_containers), ("containers", spec.containers)):
-        for at, container in field.child("spec", name).iter_items(containers) if containers else ():
+        if not containers:
+            continue
+        for at, container in field.child("spec", name).iter_items(containers):
             if annotated:
                 annotations_field = field.child("metadata", "annotations")
                 _warn_about_security_annotations(

@@ -62,10 +62,9 @@ def warn_about_pod(spec: v1.PodSpec, meta: ObjectMeta, field: Field, *, is_pod: 
             spec.dns_config.nameservers
         ):
             warn_about_ip(server, at)
-    for at, alias in (
-        field.child("spec", "hostAliases").iter_items(spec.host_aliases) if spec.host_aliases else ()
-    ):
-        warn_about_ip(alias.ip, at.child("ip"))
+    if spec.host_aliases:
+        for at, alias in field.child("spec", "hostAliases").iter_items(spec.host_aliases):
+            warn_about_ip(alias.ip, at.child("ip"))
 
 
 def _warn_about_node_labels_and_spread(spec: v1.PodSpec, field: Field) -> None:

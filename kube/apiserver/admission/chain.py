@@ -114,7 +114,8 @@ class AdmissionChain:
         calls = []
         called: list[str] = []
         idle: list[str] = []
-        for plugin in self.mutators if step == "admit" else self.validators:
+        plugins = self.mutators if step == "admit" else self.validators
+        for plugin in plugins:
             if (
                 operation not in plugin.operations
                 or (plugin.resources is not None and (group, plural) not in plugin.resources)

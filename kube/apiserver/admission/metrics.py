@@ -68,8 +68,9 @@ class AdmissionLatencyRecorder:
         name, seconds = last
         self._plugins.get_or_create_series(name, *self._labels, rejected).observe(seconds)
         self._steps.get_or_create_series(*self._labels, rejected).observe(readings[-1] - readings[0])
-        for name in self._idle if rejected == "false" else ():
-            self._plugins.get_or_create_series(name, *self._labels, "false").observe(0.0)
+        if rejected == "false":
+            for name in self._idle:
+                self._plugins.get_or_create_series(name, *self._labels, "false").observe(0.0)
 
     def _flush_to_histograms(self) -> None:
         """Moves the buffered latencies into the histograms."""

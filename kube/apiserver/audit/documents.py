@@ -22,7 +22,8 @@ def decode_metadata(document: bytes) -> dict[str, Any]:
 def patch_as_json(data: bytes, *, may_be_yaml: bool) -> bytes:
     """Returns a patch as single-line JSON, or b"" if it cannot be parsed."""
     text = data.decode(errors="replace").encode()
-    for convert in (bytes, yaml_to_json) if may_be_yaml else (bytes,):
+    conversions = (bytes, yaml_to_json) if may_be_yaml else (bytes,)
+    for convert in conversions:
         with suppress(ValueError, msgspec.DecodeError, RecursionError):
             return msgspec.json.format(convert(text), indent=-1)
     return b""

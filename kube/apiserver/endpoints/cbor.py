@@ -57,9 +57,10 @@ async def encode_response(response: HandlerResponse) -> None:
         response.content_type = f"{CBOR}-seq"
     elif isinstance(response, HttpResponse) and response.content_type == JSON:
         pieces = [response.body] if isinstance(response.body, bytes) else []
-        for piece in response.body if isinstance(response.body, Iterator) else ():
-            pieces.append(piece if isinstance(piece, bytes) else await offload(piece))
-            await checkpoint()
+        if isinstance(response.body, Iterator):
+            for piece in response.body:
+                pieces.append(piece if isinstance(piece, bytes) else await offload(piece))
+                await checkpoint()
         response.body, response.content_type = await offload(json_to_cbor, b"".join(pieces)), CBOR
 
 

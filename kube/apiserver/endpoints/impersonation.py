@@ -140,7 +140,8 @@ class Impersonator:
         caller, refusal = request.user, None
         last = self._last.get(caller.username)
         # Begin with the mode that last worked for this user.
-        for mode in _MODES if last is None else (last, *(mode for mode in _MODES if mode is not last)):
+        modes = _MODES if last is None else (last, *(mode for mode in _MODES if mode is not last))
+        for mode in modes:
             if mode.fits(wanted, caller):
                 try:
                     user = await _authorize_impersonation(wanted, mode, request, self._authorizer)

@@ -132,7 +132,8 @@ def _find_representation(
 ) -> ResponseRepresentation | None:
     for clause in parse_accept(accept):
         is_transform = binary and any(name == "as" for name, _ in clause.parameters)
-        for media_type in (*offered, PROTOBUF) if is_transform else offered:
+        media_types = (*offered, PROTOBUF) if is_transform else offered
+        for media_type in media_types:
             if clause.matches(media_type):
                 found = _format_for_accept_clause(clause, media_type, transforms)
                 if found is not None:

@@ -250,7 +250,9 @@ class Faults:
         self._rules[rule.id] = rule
         self._interceptor.faults = self
         self._on_added()
-        for watch in tuple(self._interceptor.watches) if spec.action in WATCH_ACTIONS else ():
+        if spec.action not in WATCH_ACTIONS:
+            return rule
+        for watch in tuple(self._interceptor.watches):
             if not rule.takes(watch.call):
                 continue
             if spec.action == "delay-watches":

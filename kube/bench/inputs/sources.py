@@ -159,7 +159,8 @@ def measure_depth(tree: Any) -> int:
     level = [tree]
     while level := [each for each in level if isinstance(each, dict | list)]:
         depth += 1
-        level = [item for each in level for item in (each.values() if isinstance(each, dict) else each)]
+        contents = [each.values() if isinstance(each, dict) else each for each in level]
+        level = [item for each in contents for item in each]
     return depth
 
 

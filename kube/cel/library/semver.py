@@ -43,10 +43,11 @@ def parse_semver(text: str, normalize: bool = False) -> Semver:
     patch_text, dash, prerelease = rest.partition("-")
     patch = _parse_version_number(patch_text, "patch")
     identifiers = [_prerelease_sort_key(part) for part in prerelease.split(".")] if dash else []
-    for part in build.split(".") if plus else []:
-        if not part:
-            raise EvaluationError("Build meta data is empty")
-        _validate_identifier(part, "build meta data")
+    if plus:
+        for part in build.split("."):
+            if not part:
+                raise EvaluationError("Build meta data is empty")
+            _validate_identifier(part, "build meta data")
     # A release sorts after all of its prereleases.
     return Semver((major, minor, patch), (major, minor, patch, not identifiers, tuple(identifiers)))
 

@@ -49,7 +49,8 @@ def iter_flag_names_and_values(
     rest = iter(args)
     for arg in rest:
         if arg in ("--", "-") or not arg.startswith("-"):
-            if extra := [each for each in (rest if arg == "--" else [arg]) if each]:
+            arguments = rest if arg == "--" else [arg]
+            if extra := [each for each in arguments if each]:
                 raise click.UsageError(f'"kube-apiserver" does not take any arguments, got {extra[0]!r}')
             continue
         if arg.startswith("--"):

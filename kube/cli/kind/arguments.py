@@ -36,5 +36,6 @@ def rewrite_arguments(root: click.Command, arguments: Sequence[str]) -> list[str
 
 def _list_options(command: click.Command) -> Iterator[click.Option]:
     yield from (each for each in command.params if isinstance(each, click.Option))
-    for each in command.commands.values() if isinstance(command, click.Group) else ():
-        yield from _list_options(each)
+    if isinstance(command, click.Group):
+        for each in command.commands.values():
+            yield from _list_options(each)

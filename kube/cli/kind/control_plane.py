@@ -86,7 +86,8 @@ def build_api_server_settings(
 
 
 def _parse_repeated_flag(value: object) -> list[str]:
-    return [format_value(each) for each in (value if isinstance(value, tuple) else (value,))]
+    values = value if isinstance(value, tuple) else (value,)
+    return [format_value(each) for each in values]
 
 
 def _find_flag_files(find_file: Callable[[str], Path], flag: str, paths: list[str]) -> Iterator[str]:

@@ -24,7 +24,9 @@ def find_docker() -> str | None:
 def parse_build_tags(arguments: Sequence[str]) -> list[str]:
     """Returns the tags of a docker command that builds an image without pushing it, or [] for any other command."""
     command = arguments[1:] if arguments and arguments[0] in ("buildx", "image") else arguments
-    words = [part for each in command for part in (each.split("=", 1) if each.startswith("-") else (each,))]
+    words: list[str] = []
+    for each in command:
+        words += each.split("=", 1) if each.startswith("-") else [each]
     if words[:1] != ["build"] or not {"--push", "--output", "-o"}.isdisjoint(words):
         return []
     return [value for flag, value in pairwise(words) if flag in ("-t", "--tag")]

@@ -194,11 +194,11 @@ def _convert_flags(tree: Any, convert: Callable[[Any], Any]) -> Any:
 
 
 def _flags_to_list(flags: Any) -> list[dict[str, Any]]:
-    return [
-        {"name": name, "value": each}
-        for name, value in (flags or {}).items()
-        for each in (value if isinstance(value, tuple) else (value,))
-    ]
+    entries: list[dict[str, Any]] = []
+    for name, value in (flags or {}).items():
+        values = value if isinstance(value, tuple) else (value,)
+        entries += [{"name": name, "value": each} for each in values]
+    return entries
 
 
 def _flags_to_mapping(flags: Any) -> dict[str, Any] | None:
@@ -206,7 +206,8 @@ def _flags_to_mapping(flags: Any) -> dict[str, Any] | None:
     if flags is None or isinstance(flags, dict):
         return flags
     found = dict[str, tuple[Any, ...]]()
-    for each in flags if isinstance(flags, list) else [None]:
+    entries = flags if isinstance(flags, list) else [None]
+    for each in entries:
         if not isinstance(each, dict) or each.keys() - {"value"} != {"name"}:
             raise ValueError("extraArgs is a mapping, or a list of entries with name and value")
         name = str(each["name"])

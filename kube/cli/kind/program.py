@@ -344,8 +344,9 @@ def _add_global_options(command: click.Command) -> None:
         ),
         click.Option(["--verbosity", "-v"], type=int, expose_value=False, hidden=True),
     ]
-    for each in command.commands.values() if isinstance(command, click.Group) else ():
-        _add_global_options(each)
+    if isinstance(command, click.Group):
+        for each in command.commands.values():
+            _add_global_options(each)
 
 
 def main() -> None:

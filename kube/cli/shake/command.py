@@ -252,7 +252,8 @@ def _flag_to_args(name: str, value: Any) -> list[str]:
     elif name == "registry_mirrors":
         value = tuple(f"{registry}={url}" for registry, urls in value.items() for url in urls)
     flag = next(each.opts[0] for each in click.get_current_context().command.params if each.name == name)
-    return [word for each in (value if isinstance(value, tuple) else [value]) for word in (flag, str(each))]
+    values = value if isinstance(value, tuple) else (value,)
+    return [word for each in values for word in (flag, str(each))]
 
 
 def _format_replay_command(flags: list[str], operator: tuple[str, ...], trial: str) -> str:

@@ -42,10 +42,11 @@ class StartProblems:
 
     async def report_first(self) -> None:
         """Waits briefly for the pods to start, because --detach shows only what precedes the ready message."""
-        for seconds in _FIRST_CHECKS if self._unready else ():
-            await asyncio.sleep(seconds)
-            if (await self._check(_SLOW_REASONS)).isdisjoint(_STARTING_REASONS):
-                return
+        if self._unready:
+            for seconds in _FIRST_CHECKS:
+                await asyncio.sleep(seconds)
+                if (await self._check(_SLOW_REASONS)).isdisjoint(_STARTING_REASONS):
+                    return
         await self._check(tuple(each for each in _SLOW_REASONS if each != "Unschedulable"))
 
     async def report_until_ready(self) -> None:

@@ -355,16 +355,19 @@ def _parse_kubeconfig(tree: Tree, path: Path) -> Kubeconfig:
 
 def _add_error_location(files: tuple[Path, ...], at: tuple[str, ...], why: str) -> str:
     """Prefixes the message ``why`` with the file, line and field of the kubeconfig entry ``at``."""
-    for path in files if at else ():
-        with contextlib.suppress(KubeconfigError, OSError):  # the file may have changed since it was loaded
-            section, steps = _read_kubeconfig_file(path)[0].get(at[0]), cast("config_files.Path", at)
-            if len(at) > 1:
-                indexes = [index for index, entry in enumerate(section or ()) if entry["name"] == at[1]]
-                section, steps = indexes, (at[0], *indexes, at[0].removesuffix("s"), at[2])
-            if section:
-                return str(
-                    config_files.build_error_at_field_path(_read_named_file(path), str(path), steps, why)
-                )
+    if at:
+        for path in files:
+            with contextlib.suppress(
+                KubeconfigError, OSError
+            ):  # the file may have changed since it was loaded
+                section, steps = _read_kubeconfig_file(path)[0].get(at[0]), cast("config_files.Path", at)
+                if len(at) > 1:
+                    indexes = [index for index, entry in enumerate(section or ()) if entry["name"] == at[1]]
+                    section, steps = indexes, (at[0], *indexes, at[0].removesuffix("s"), at[2])
+                if section:
+                    return str(
+                        config_files.build_error_at_field_path(_read_named_file(path), str(path), steps, why)
+                    )
     return config_files.format_with_location(", ".join(map(str, files)), 0, "", why)
 
 

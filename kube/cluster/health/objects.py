@@ -111,13 +111,16 @@ class ObjectChecker:
     async def _check_fights(self, ledger: Ledger) -> None:
         groups: list[list[fights.Update]] = []
         instance = self._api.loopback.instance
-        for name, cache in [] if instance is None else list(instance.factory.list_caches()):
-            if name != _EVENTS:
-                updates = cache.list_recent_updates(RECENT_SECONDS, _MAX_UPDATES_OF_A_KIND)
-                latest = cache.list_recent_updates(RECOVERY_SECONDS, _MAX_UPDATES_OF_A_KIND)
-                changing = {new.key for _, new in latest}
-                groups += fights.group_frequent_updates(each for each in updates if each[1].key in changing)
-                await checkpoint()
+        if instance is not None:
+            for name, cache in list(instance.factory.list_caches()):
+                if name != _EVENTS:
+                    updates = cache.list_recent_updates(RECENT_SECONDS, _MAX_UPDATES_OF_A_KIND)
+                    latest = cache.list_recent_updates(RECOVERY_SECONDS, _MAX_UPDATES_OF_A_KIND)
+                    changing = {new.key for _, new in latest}
+                    groups += fights.group_frequent_updates(
+                        each for each in updates if each[1].key in changing
+                    )
+                    await checkpoint()
         for group in sorted(groups, key=len, reverse=True)[:_MAX_COMPARED_OBJECTS]:
             if (verdict := fights.judge_updates(group)) is not None:
                 open_object_entry(ledger, group[0][1].object).record(*verdict)

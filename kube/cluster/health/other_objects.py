@@ -52,10 +52,11 @@ def judge_node_list(
 def judge_service(service: Service, index: ObjectIndex, entry: HealthEntry) -> list[Pod]:
     """Returns its ready pods."""
     pods = select_pods(service, index.find_candidates("pod", service))
-    for each in () if pods else index.find_candidates("template", service):
-        if service.spec.selector.items() <= get_template_labels(each).items():
-            entry.record("not checked", f"its {each.kind} {each.metadata.name} has no pods")
-            return []
+    if not pods:
+        for each in index.find_candidates("template", service):
+            if service.spec.selector.items() <= get_template_labels(each).items():
+                entry.record("not checked", f"its {each.kind} {each.metadata.name} has no pods")
+                return []
     for finding in explain_service(service, pods, service.spec.ports):
         if finding.reason == "UndeclaredTargetPort":
             entry.record("not checked", finding.text)

@@ -136,7 +136,9 @@ async def _check_other_objects(
 def _check_tracebacks(evidence: Evidence, pods: list[Pod], entry: HealthEntry, *, is_probed: bool) -> None:
     """Any client can make a server log tracebacks, so they don't outweigh a probe that passes."""
     now = evidence.clock.monotonic()
-    for pod in pods if evidence.tracebacks else ():
+    if not evidence.tracebacks:
+        return
+    for pod in pods:
         found = evidence.tracebacks.get(f"{pod.metadata.namespace}/{pod.metadata.name}")
         if found is None:
             continue

@@ -169,7 +169,9 @@ def iter_required_objects(pod: Pod) -> Iterator[tuple[str, str]]:
             yield "Secret", volume.secret.secret_name
         if volume.config_map is not None and not volume.config_map.optional:
             yield "ConfigMap", volume.config_map.name
-        for source in volume.projected.sources if volume.projected else ():
+        if not volume.projected:
+            continue
+        for source in volume.projected.sources:
             if source.secret is not None and not source.secret.optional:
                 yield "Secret", source.secret.name
 

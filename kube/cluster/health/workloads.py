@@ -74,12 +74,13 @@ def judge_workload(
     """``troubles`` has the results of ``find_pod_trouble``. Pods come first, because a rollout's verdict uses theirs."""
     top, pods = workload.top, workload.pods
     troubled = _judge_worst_pod(troubles, pods, entry)
-    for pod in pods if context.failed_nodes else ():
-        # The pods of a dead node stay Ready until the node lifecycle controller notices it.
-        if pod.spec.node_name in context.failed_nodes and pod.status.phase == "Running":
-            detail = f"pod {pod.metadata.name} is on the unhealthy node {pod.spec.node_name}"
-            entry.record("not checked", f"{detail}, so its status may be out of date")
-            break
+    if context.failed_nodes:
+        for pod in pods:
+            # The pods of a dead node stay Ready until the node lifecycle controller notices it.
+            if pod.spec.node_name in context.failed_nodes and pod.status.phase == "Running":
+                detail = f"pod {pod.metadata.name} is on the unhealthy node {pod.spec.node_name}"
+                entry.record("not checked", f"{detail}, so its status may be out of date")
+                break
     lost = None
     for trouble, pod in troubles:
         if trouble is _LOST_READINESS and top.kind in ROLLOUT_KINDS:
@@ -128,9 +129,10 @@ def find_pod_trouble(index: ObjectIndex, context: ReviewContext, top: Any, pod: 
     if rules.has_lost_readiness(pod, now):
         return _LOST_READINESS
     seconds = min(rules.measure_readiness_age(pod, now), now - index.started_at)
-    for kind, name in rules.iter_required_objects(pod) if pod.status.phase == "Pending" else ():
-        if (kind, pod.metadata.namespace, name) not in index.volume_sources:
-            return Trouble(f"the {kind} {name} does not exist", seconds, _APPLY_SECONDS)
+    if pod.status.phase == "Pending":
+        for kind, name in rules.iter_required_objects(pod):
+            if (kind, pod.metadata.namespace, name) not in index.volume_sources:
+                return Trouble(f"the {kind} {name} does not exist", seconds, _APPLY_SECONDS)
     deadline = rules.compute_start_deadline(pod, top)
     if pod.spec.node_name:
         return Trouble("it is not ready", seconds, deadline)

@@ -111,8 +111,11 @@ class CronJobController:
             (COMPLETE, spec.successful_jobs_history_limit),
             (FAILED, spec.failed_jobs_history_limit),
         ):
+            if limit is None:
+                continue
             ended = sorted((job for job in jobs if find_true_condition(job, type_)), key=_start_time_sort_key)
-            for job in ended[: len(ended) if limit == 0 else -limit] if limit is not None else ():
+            excess = max(len(ended) - limit, 0)
+            for job in ended[:excess]:
                 await self._delete_job(cron_job, job, progress)
 
     async def _delete_job(self, cron_job: CronJob, job: Job, progress: MutableCronJobStatus) -> bool:

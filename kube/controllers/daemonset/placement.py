@@ -85,7 +85,9 @@ def get_target_node_name(pod: Pod) -> str:
         return pod.spec.node_name
     affinity = pod.spec.affinity.node_affinity if pod.spec.affinity is not None else None
     required = None if affinity is None else affinity.required_during_scheduling_ignored_during_execution
-    for term in () if required is None else required.node_selector_terms:
+    if required is None:
+        return ""
+    for term in required.node_selector_terms:
         for each in term.match_fields:
             if each.key == NAME_FIELD and each.operator == "In" and len(each.values) == 1:
                 return each.values[0]

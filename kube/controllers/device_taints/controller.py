@@ -152,7 +152,9 @@ class DeviceTaintEvictionController:
         self, pod: Pod, rules: Iterable[DeviceTaintRule]
     ) -> Iterator[PodEvictionReason]:
         """Yields the taints that require the pod to be evicted."""
-        for key in resource_claim_keys(pod) if pod.spec.node_name else ():
+        if not pod.spec.node_name:
+            return
+        for key in resource_claim_keys(pod):
             claim = self._claims.get_by_key(key)
             if claim is not None and is_reserved_for(claim, pod):
                 for result in get_device_allocation_results(claim):

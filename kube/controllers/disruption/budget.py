@@ -56,16 +56,17 @@ def find_disrupted_pods(budget: PodDisruptionBudget, pods: Iterable[Pod], now: f
     found: dict[str, Time | None] = {}
     waits: list[float] = []
     late: list[Pod] = []
-    for pod in pods if held else ():
-        since = held.get(pod.metadata.name)
-        if since is None or pod.metadata.deletion_timestamp is not None:
-            continue
-        left = to_seconds(since) + DELETION_TIMEOUT - now
-        if left <= 0:
-            late.append(pod)
-        else:
-            found[pod.metadata.name] = since
-            waits.append(left)
+    if held:
+        for pod in pods:
+            since = held.get(pod.metadata.name)
+            if since is None or pod.metadata.deletion_timestamp is not None:
+                continue
+            left = to_seconds(since) + DELETION_TIMEOUT - now
+            if left <= 0:
+                late.append(pod)
+            else:
+                found[pod.metadata.name] = since
+                waits.append(left)
     return DisruptedPods(found, min(waits, default=None), tuple(late))
 
 

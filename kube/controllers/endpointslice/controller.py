@@ -188,9 +188,10 @@ class EndpointSliceController:
             calls += [partial(self._delete_slice, each) for each in todo.delete]
             added += todo.added
             removed += todo.removed
-        for family, message in () if is_auto else self._hint_messages.pop(key, {}).items():
-            if message == topology.HINTS_ENABLED:
-                self._record_hint_event(service, family, topology.HINTS_DISABLED)
+        if not is_auto:
+            for family, message in self._hint_messages.pop(key, {}).items():
+                if message == topology.HINTS_ENABLED:
+                    self._record_hint_event(service, family, topology.HINTS_DISABLED)
         meter.observe("endpoints_added_per_sync", added)
         meter.observe("endpoints_removed_per_sync", removed)
         meter.observe(

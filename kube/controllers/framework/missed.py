@@ -80,6 +80,7 @@ class WatchHandlerRetrier:
         last = self._last[key]
         is_there = held is not None and held.metadata.uid == last.metadata.uid
         # Replay the change as an add, or as a delete if the object is gone.
-        for each in watch.keys(None, held) if is_there else watch.keys(last, None):
+        queue_keys = watch.keys(None, held) if is_there else watch.keys(last, None)
+        for each in queue_keys:
             self._enqueue(each, 0)
         del self._last[key]

@@ -43,7 +43,8 @@ def build_cel_functions(now: Callable[[], float], rng: SeededRandom) -> tuple[Ov
     for sign, apply in _OPERATORS.items():
         found += [Overload(sign, f"{sign}{kind.name}", (DOUBLE, kind), DOUBLE, apply) for kind in (INT, UINT)]
     for name, arguments, result, implementation in rows:
-        for is_member in (False, True) if arguments else (False,):
+        call_styles = (False, True) if arguments else (False,)
+        for is_member in call_styles:
             form = f"{name}_{'member' if is_member else 'call'}_{'_'.join(each.name for each in arguments)}"
             found.append(Overload(name, form, arguments, result, implementation, member=is_member))
     return tuple(found)

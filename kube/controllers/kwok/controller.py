@@ -166,10 +166,9 @@ class KwokController:
         """Returns the keys of all nodes that have a simulated machine. Checking them at startup finds nodes
         that were deleted while the controller was down.
         """
-        return [
-            f"{_queue_key_prefix(_NODES)}{name}"
-            for name in (() if self._machines is None else self._machines.node_names())
-        ]
+        if self._machines is None:
+            return []
+        return [f"{_queue_key_prefix(_NODES)}{name}" for name in self._machines.node_names()]
 
     def watch_of(self, resource: Resource) -> Watch[Any] | None:
         """Returns the watch for a kind that was defined after startup, such as KWOK's Stage."""

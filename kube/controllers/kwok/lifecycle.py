@@ -119,8 +119,9 @@ def _iter_expressions(stages: Iterable[Stage]) -> Iterator[str | CelExpressionSp
     """Yields all expressions in the Stages, with jq expressions as strings."""
     for stage in stages:
         spec = stage.spec
-        for each in () if spec.selector is None else spec.selector.match_expressions:
-            yield each.cel or each.as_jq_requirement.key
+        if spec.selector is not None:
+            for each in spec.selector.match_expressions:
+                yield each.cel or each.as_jq_requirement.key
         for source in (spec.weight_from, spec.delay.duration_from, spec.delay.jitter_duration_from):
             if source is not None:
                 yield source.cel or _jq_expression(source)

@@ -116,7 +116,8 @@ class ResourceUsageEvaluator:
         ClusterResourceUsages.
         """
         own = self._of_pods.get((namespace, name))
-        for spec in self._of_cluster if own is None else (own,):
+        specs = self._of_cluster if own is None else (own,)
+        for spec in specs:
             selector = spec.selector
             if namespace not in (selector.match_namespaces or (namespace,)):
                 continue

@@ -112,8 +112,9 @@ class ReplicaSetController:
             doomed = pod_ranking.pods_to_delete(
                 active, self._find_related_pods(owner), min(excess, BURST), now
             )
-            for ratio in pod_ranking.ages_relative_to_youngest_pod(doomed, active, now) if wanted else ():
-                self._meter.observe("sorting_deletion_age_ratio", ratio)
+            if wanted:
+                for ratio in pod_ranking.ages_relative_to_youngest_pod(doomed, active, now):
+                    self._meter.observe("sorting_deletion_age_ratio", ratio)
             return (await self._control.delete(owner, doomed)).error
         return None
 

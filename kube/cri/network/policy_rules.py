@@ -189,8 +189,10 @@ def compile_network_policy(policy: NetworkPolicy, families: tuple[Family, ...]) 
         side = "saddr" if direction == "ingress" else "daddr"
         texts = []
         for peers, ports in entries:
-            for peer in _compile_peers(peers, side, namespace, families) if peers else MATCH_ALL_TRAFFIC:
-                for port in _compile_ports(ports, families) if ports else MATCH_ALL_TRAFFIC:
+            peer_matches = _compile_peers(peers, side, namespace, families) if peers else MATCH_ALL_TRAFFIC
+            port_matches = tuple(_compile_ports(ports, families)) if ports else MATCH_ALL_TRAFFIC
+            for peer in peer_matches:
+                for port in port_matches:
                     if peer.family is None or port.family in {None, peer.family}:
                         texts.append(" ".join(filter(None, (peer.text, port.text, "accept"))))
                         sets.update(dict.fromkeys((*peer.sets, *port.sets)))
@@ -212,7 +214,9 @@ def _compile_peers(
         within, namespaces = namespace, _EVERY_NAMESPACE
         if peer.namespace_selector is not None:
             within, namespaces = "", parse_selector_or_match_nothing(peer.namespace_selector)
-        for family in families if pods.selectable and namespaces.selectable else ():
+        if not (pods.selectable and namespaces.selectable):
+            continue
+        for family in families:
             selected = PeerIPSet(family, within, namespaces, pods)
             yield NftMatch(f"{family} {side} @{selected.name}", family, (selected,))
 
@@ -238,10 +242,11 @@ def _compile_ports(ports: Iterable[NetworkPolicyPort], families: tuple[Family, .
         if protocol not in ("TCP", "UDP", "SCTP"):
             continue
         if isinstance(port.port, str):
-            for family in () if check_port_name(port.port) else families:
-                named = NamedPortSet(family, protocol, port.port)
-                text = f"{family} daddr . {protocol.lower()} dport @{named.name}"
-                yield NftMatch(text, family, (named,), protocol=protocol)
+            if not check_port_name(port.port):
+                for family in families:
+                    named = NamedPortSet(family, protocol, port.port)
+                    text = f"{family} daddr . {protocol.lower()} dport @{named.name}"
+                    yield NftMatch(text, family, (named,), protocol=protocol)
         else:
             first = port.port or 0
             last = port.end_port or port.port or _MAX_PORT

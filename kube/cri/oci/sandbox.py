@@ -84,7 +84,8 @@ class SandboxManager:
         shared = Path(f"{self._machine.root}{place}")
         for folder in ("shm", "root"):
             (shared / folder).mkdir(parents=True)
-        for file in ("ipc", "uts", "pid") if config.host_users else ("pid",):
+        namespace_files = ("ipc", "uts", "pid") if config.host_users else ("pid",)
+        for file in namespace_files:
             (shared / file).touch()
         settings = {} if config.host_network else dict(_DEFAULT_SYSCTLS)
         if not self._machine.is_root or in_user_namespace():

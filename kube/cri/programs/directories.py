@@ -145,11 +145,12 @@ def remove_tree(folder: Path, *, ignore_errors: bool = True) -> None:
     shutil.rmtree(folder, ignore_errors=True)
     if not os.path.lexists(folder):
         return
-    for parent, names, _ in () if folder.is_symlink() else os.walk(folder):
-        for path in (Path(parent, name) for name in names):
-            with suppress(OSError):
-                if not path.is_symlink():
-                    path.chmod(0o700)
+    if not folder.is_symlink():
+        for parent, names, _ in os.walk(folder):
+            for path in (Path(parent, name) for name in names):
+                with suppress(OSError):
+                    if not path.is_symlink():
+                        path.chmod(0o700)
     shutil.rmtree(folder, ignore_errors=ignore_errors)
 
 

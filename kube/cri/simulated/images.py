@@ -45,8 +45,8 @@ class SimulatedImages:
         self._clock = clock
         self._rng = rng
         self._rules = rules
-        self._pulls: LruCache[str, int] = LruCache(MAX_IMAGES)
-        """Maps each image to its number of failed pulls, or to -1 after a successful pull."""
+        self._pulls: LruCache[str, int | None] = LruCache(MAX_IMAGES)
+        """Maps each image to its number of failed pulls, or to None after a successful pull."""
 
     async def image_status(self, spec: ImageSpec) -> Image | None:
         if spec.image not in self._pulls:
@@ -54,7 +54,7 @@ class SimulatedImages:
                 return None
         else:
             self._pulls.move_to_end(spec.image)
-            if self._pulls[spec.image] >= 0:
+            if self._pulls[spec.image] is not None:
                 return None
         return build_fake_image(spec.image)
 
@@ -97,17 +97,17 @@ class SimulatedImages:
 
     def _try_pull(self, image: str, failures: float) -> None:
         """Records a pull attempt. The first ``failures`` attempts raise RuntimeServiceError."""
-        tried = self._pulls.get(image, 0)
-        if 0 <= tried < failures:
-            self._pulls[image] = tried + 1
+        failed = self._pulls.get(image, 0)
+        if failed is not None and failed < failures:
+            self._pulls[image] = failed + 1
             raise RuntimeServiceError(
                 f'failed to pull and unpack image "{full_image_name(image)}": not found'
             )
-        self._pulls[image] = -1
+        self._pulls[image] = None
 
     async def list_images(self) -> tuple[Image, ...]:
         """Lists the images that were pulled. Images that count as present without a pull are not listed."""
-        return tuple(build_fake_image(image) for image, tried in self._pulls.items() if tried < 0)
+        return tuple(build_fake_image(image) for image, failed in self._pulls.items() if failed is None)
 
     async def remove_image(self, spec: ImageSpec) -> None:
         """Forgets the pull, so that the next container that needs the image pulls it again."""

@@ -208,7 +208,9 @@ class SimulatedRuntime:
     def release_programs(self, pod_uid: str, read_message: Callable[[ContainerStatus], str]) -> None:
         """Keeps only the statuses of a finished pod's programs, with their termination messages."""
         pod = self._pods.get(pod_uid)
-        for container in () if pod is None else pod.containers:
+        if pod is None:
+            return
+        for container in pod.containers:
             if container.config is not None:
                 container.status = replace(container.status, message=read_message(container.status))
                 container.config = None

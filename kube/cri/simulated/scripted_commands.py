@@ -98,7 +98,8 @@ class _Session:
 
 def _iter_steps(effects: CommandEffects) -> Iterator[ScriptedCommandStep]:
     time = 0.0
-    for repetition in count() if effects.period else (0,):
+    repetitions = count() if effects.period else (0,)
+    for repetition in repetitions:
         for seconds, line in effects.output[effects.repeat_from if repetition else 0 :]:
             due = seconds + repetition * effects.period
             if due > time:

@@ -104,7 +104,9 @@ def parse_timeline(text: str, plain: Callable[[str], float]) -> NumericTimeline:
     """
     parts = [part.strip() for part in text.split(",")]
     repeats = len(parts) > 1 and parts[-1].casefold() == REPEAT
-    phases = [_parse_timeline_phase(part, plain) for part in (parts[:-1] if repeats else parts)]
+    if repeats:
+        parts.pop()
+    phases = [_parse_timeline_phase(part, plain) for part in parts]
     endless = [phase.seconds == inf for phase in phases]
     if any(endless[:-1]) or (repeats and endless[-1]) or any(phase.seconds <= 0 for phase in phases):
         raise ValueError(text)

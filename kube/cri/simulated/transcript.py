@@ -110,7 +110,9 @@ def parse_shell_options(arguments: Sequence[str], letters: Iterable[str] = ()) -
         option = rest.pop(0)
         if option == "--":
             break
-        for letter in "" if option.startswith("--") else option[1:]:
+        if option.startswith("--"):
+            continue
+        for letter in option[1:]:
             name = rest.pop(0) if letter in "oO" and rest else letter
             switch = found.add if option.startswith("-") else found.discard
             switch({"errexit": "e", "noexec": "n"}.get(name, name))

@@ -32,7 +32,10 @@ def check_member_identity(table: MemberTable, member: int, name: str, urls: tupl
     ``member`` owns the directory. ``name`` and ``urls`` come from the flags. etcd has no such check.
     """
     own = next((each for each in table.members if each.id == member), None)
-    if own is None or set(own.peer_urls) & set(urls) or own.name == name:
+    if own is None:
+        return
+    has_own_url = not set(own.peer_urls).isdisjoint(urls)
+    if has_own_url or own.name == name:
         return
     for other in table.members:
         # A member without a name is recognized by its URLs alone.

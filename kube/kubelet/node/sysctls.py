@@ -32,9 +32,12 @@ def check_sysctls(pod: Pod, unsafe: Iterable[str]) -> PodAdmissionRejection | No
     sysctls, which may end with ``*``.
     """
     context = pod.spec.security_context
-    for sysctl in () if context is None else context.sysctls:
-        if fault := _validate_sysctl(normalize_sysctl_name(sysctl.name), pod.spec, (*_SAFE_SYSCTLS, *unsafe)):
-            return PodAdmissionRejection("SysctlForbidden", f"forbidden sysctl: {fault}")
+    if context is not None:
+        for sysctl in context.sysctls:
+            if fault := _validate_sysctl(
+                normalize_sysctl_name(sysctl.name), pod.spec, (*_SAFE_SYSCTLS, *unsafe)
+            ):
+                return PodAdmissionRejection("SysctlForbidden", f"forbidden sysctl: {fault}")
     return None
 
 

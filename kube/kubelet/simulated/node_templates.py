@@ -81,12 +81,13 @@ def model_groups_on_adopted_nodes(
     """
     modelled = []
     for group in groups:
-        is_open = group.adopt and not isinstance(group, _ModelledNodeGroup)
-        own = [
-            each
-            for each in (nodes if is_open else ())
-            if find_node_group(groups, each.metadata.name, each.metadata.labels) is group
-        ]
+        own = []
+        if group.adopt and not isinstance(group, _ModelledNodeGroup):
+            own = [
+                each
+                for each in nodes
+                if find_node_group(groups, each.metadata.name, each.metadata.labels) is group
+            ]
         own = [each for each in own if not is_control_plane_node(each.metadata.labels)] or own
         if not own:
             modelled.append(group)

@@ -71,7 +71,9 @@ class KwokPodRuntime(SimulatedRuntime):
     def get_container(self, container_id: str) -> SimulatedContainer:
         uid, _, name = container_id.partition("/")
         for pod in self.pods():
-            for container, status in _started_containers(pod) if pod.metadata.uid == uid else ():
+            if pod.metadata.uid != uid:
+                continue
+            for container, status in _started_containers(pod):
                 if container.name == name:
                     return SimulatedContainer(
                         _build_sandbox(pod), status, _container_behaviour(pod, container, status)

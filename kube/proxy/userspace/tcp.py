@@ -308,10 +308,11 @@ class TcpAcceptor:
             return
         # Windows' default loop leaks a connection if the server closes between its arrival and its callback.
         accepts = getattr(loop, "_accept_futures", {})
-        for each in self._server.sockets if accepts else ():
-            if (accept := accepts.get(each.fileno())) is not None and accept.done():
-                loop.call_soon(self.close)
-                return
+        if accepts:
+            for each in self._server.sockets:
+                if (accept := accepts.get(each.fileno())) is not None and accept.done():
+                    loop.call_soon(self.close)
+                    return
         self._server.close()
 
     def _accept(self, client: _Side) -> None:

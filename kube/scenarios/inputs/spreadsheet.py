@@ -57,7 +57,8 @@ class CsvTable:
         hint = _SEPARATOR_HINT.match(text)
         self._text = text[hint.end() :] if hint else text
         self._above = 1 if hint else 0
-        for separator in hint[1] if hint else _SEPARATORS:
+        separators = hint[1] if hint else _SEPARATORS
+        for separator in separators:
             self.separator = separator
             if self._find_header_row(columns, key):
                 return

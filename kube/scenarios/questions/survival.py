@@ -84,8 +84,9 @@ def check_workloads_survive_outages(simulator: Simulator, needed: ReadyThreshold
         for one in outage.input_pods:
             if is_movable(one.pod):
                 ledger.leave_unchecked(one.subject, *one.omissions)
-        for name in outage.result.control_plane_loss.nodes if outage.result.control_plane_loss else ():
-            ledger.fail(f"node/{name}", "control-plane", f"{_ZONE_LOSS} {zone}")
+        if outage.result.control_plane_loss:
+            for name in outage.result.control_plane_loss.nodes:
+                ledger.fail(f"node/{name}", "control-plane", f"{_ZONE_LOSS} {zone}")
     impacts += _iter_drain_impacts(drains, needed)
     impacts += _record_nodes(ledger, drains)
     judged = _record_pods(ledger, drains, impacts, needed, failed_jobs)

@@ -80,7 +80,8 @@ class PodCountsByLabels:
             for key, group in groups.items():
                 self._indexes[namespace].add(key, group.pod.metadata.labels)
         candidates = self._indexes[namespace].find_candidates(selector)
-        for key in groups if candidates is None else candidates:
+        group_keys = groups if candidates is None else candidates
+        for key in group_keys:
             if matches(groups[key].pod):
                 yield groups[key].rows
 

@@ -150,8 +150,9 @@ class AllocationCache:
                     shared.append(device)
         if "" in changed:
             known.common.clear()
-        for each in known.common.values() if shared else ():
-            each.invalidate_for_changed_devices(shared)
+        if shared:
+            for each in known.common.values():
+                each.invalidate_for_changed_devices(shared)
         if "" in changed or shared:
             known.devices.clear()
             known.states[:] = _UNKNOWN

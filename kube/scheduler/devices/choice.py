@@ -96,10 +96,11 @@ class PartialAllocation:
         if share is None:
             return None
         taken = self._allocated.consumed_capacity(pooled.id)
-        for chosen in () if alone else self._all_chosen_devices():
-            if chosen.device.id == pooled.id:
-                for name, amount in chosen.capacity.items():
-                    taken[name] = taken.get(name, 0) + parse_quantity(amount)
+        if not alone:
+            for chosen in self._all_chosen_devices():
+                if chosen.device.id == pooled.id:
+                    for name, amount in chosen.capacity.items():
+                        taken[name] = taken.get(name, 0) + parse_quantity(amount)
         return share if has_free_capacity(pooled.device, share, taken) else None
 
     def has_free_counters(self, pooled: PooledDevice) -> bool:

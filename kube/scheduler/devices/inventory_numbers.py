@@ -28,7 +28,8 @@ class NodeInventoryIdCache:
         )
         self._position = log.position
         self._numbers = pad_array_with_zeros(self._numbers, columns.size)
-        for name in columns.row_of if "" in changed else changed:
+        node_names = columns.row_of if "" in changed else changed
+        for name in node_names:
             row = columns.row_of.get(name)
             node = None if row is None else columns.nodes[row]
             if node is not None:

@@ -100,7 +100,9 @@ def _node_selector_for_devices(devices: Sequence[ChosenDevice], node: str) -> No
         if where.node_name is not None or device.binds_to_node:
             only = NodeSelectorRequirement(key=NAME_FIELD, operator="In", values=(node,))
             return NodeSelector(node_selector_terms=(NodeSelectorTerm(match_fields=(only,)),))
-        for term in () if where.node_selector is None else where.node_selector.node_selector_terms:
+        if where.node_selector is None:
+            continue
+        for term in where.node_selector.node_selector_terms:
             fields += (each for each in term.match_fields if each not in fields)
             expressions += (each for each in term.match_expressions if each not in expressions)
     if not fields and not expressions:

@@ -114,7 +114,8 @@ def _encode_query(options: Any) -> Iterator[tuple[str, str]]:
     for field, name in zip(options.__struct_fields__, options.__struct_encode_fields__, strict=True):
         value = getattr(options, field)
         if name not in ("kind", "apiVersion") and value is not False and value not in (None, ""):
-            for each in value if isinstance(value, tuple) else (value,):
+            values = value if isinstance(value, tuple) else (value,)
+            for each in values:
                 yield name, "true" if each is True else str(each)
 
 

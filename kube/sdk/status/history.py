@@ -43,7 +43,8 @@ class CallHistory:
         result = await self._inner.call(request)
         if request.options.dry_run:
             return result
-        for obj in result.items[:_MAX_ENTRIES] if isinstance(result, ObjectList) else (result,):
+        objects = result.items[:_MAX_ENTRIES] if isinstance(result, ObjectList) else (result,)
+        for obj in objects:
             if isinstance(meta := getattr(obj, "metadata", None), ObjectMeta):
                 state = (getattr(obj, "status", None) or {}, meta.labels, meta.annotations)
                 self._versions[obj.api_version, meta.uid, meta.resource_version] = serializer.encode(state)

@@ -172,7 +172,9 @@ def emulate_cert_manager(
     for obj in objects:
         for key in (_INJECT_CA_ANNOTATION, f"{_INJECT_CA_ANNOTATION}-secret"):
             source = _get_nested_field(obj, "metadata", "annotations", key)
-            for client in _find_client_configs(obj) if source else ():
+            if not source:
+                continue
+            for client in _find_client_configs(obj):
                 if (key, source) in bundles:
                     client["caBundle"] = bundles[key, source]
                 elif not client.get("caBundle"):

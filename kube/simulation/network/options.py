@@ -52,7 +52,8 @@ def check_option(option: Option, findings: Findings) -> None:
 def read_options(real: socket.socket) -> dict[Option, int | bytes]:
     """Returns the modelled options of a real socket, which were set before it joined the network."""
     values: dict[Option, int | bytes] = {LINGER: real.getsockopt(*LINGER, 8)}
-    for option in DEFAULTS if real.getsockopt(*KEEPALIVE) else (USER_TIMEOUT,):
+    relevant = DEFAULTS if real.getsockopt(*KEEPALIVE) else (USER_TIMEOUT,)
+    for option in relevant:
         with suppress(OSError):  # the platform lacks it
             values[option] = real.getsockopt(*option)
     return values

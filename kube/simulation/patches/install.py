@@ -211,8 +211,9 @@ def install_patches(any_loop: VirtualTimeLoop) -> Iterator[None]:
     with ExitStack() as undo:
         undo.callback(_IN_USE.release)
         # time-machine looks for the real functions, so it starts first.
-        for manager in CONTEXT_MANAGERS if loop is not None else ():
-            undo.enter_context(manager())
+        if loop is not None:
+            for manager in CONTEXT_MANAGERS:
+                undo.enter_context(manager())
         settings = ProcessSettings(any_loop.findings) if loop is None else loop.settings
         settings.save(is_patched=loop is not None)
         undo.callback(_restore_after_containers, any_loop, settings.restore)

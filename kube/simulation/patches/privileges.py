@@ -36,8 +36,9 @@ def _load(process: SimulatedProcess, key: object, default: object) -> Any:
 def set_ids(process: SimulatedProcess, real: Any, *numbers: int) -> None:
     name = real.__name__
     for roles, number in zip(_SET_IDS[name[:-3]], map(operator.index, numbers), strict=True):
-        for role in roles if number != _UNCHANGED else ():
-            _store(process, real, role + name[-3:], number)
+        if number != _UNCHANGED:
+            for role in roles:
+                _store(process, real, role + name[-3:], number)
 
 
 @only_in_containers

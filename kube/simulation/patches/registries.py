@@ -91,8 +91,9 @@ class Registries:
         for place, key in self._fresh_entries:
             if place[0].partition(".")[0] not in marked_packages:
                 _remove(self._get_table(place), key, self._saved[place])
-        for call in self._shared_calls if self._fresh_entries else ():
-            call()  # shared code may have registered the same key
+        if self._fresh_entries:
+            for call in self._shared_calls:
+                call()  # shared code may have registered the same key
         for place, key in self._list_changes(self._saved):
             if key in self._saved[place]:
                 self._get_table(place)[key] = self._saved[place][key]

@@ -156,9 +156,10 @@ class ProcessSettings:
     def save(self, *, is_patched: bool) -> None:
         self._settings = _build_settings()
         self.registries.save(has_environment=not is_patched)
-        for number in () if is_patched else _SIGNALS:
-            setting = _Setting(partial(signal.getsignal, number), partial(signal.signal, number))
-            self._settings[f"signal.{number.name}"] = setting
+        if not is_patched:
+            for number in _SIGNALS:
+                setting = _Setting(partial(signal.getsignal, number), partial(signal.signal, number))
+                self._settings[f"signal.{number.name}"] = setting
         self._saved = self._read()
         self.host_handlers = _list_handlers(self._saved)
 

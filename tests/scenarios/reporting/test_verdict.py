@@ -165,7 +165,7 @@ def test_each_gap_has_its_cause(
     assert cause in said(result)
 
 
-def test_a_quota_leaves_a_share(tmp_path: Path) -> None:
+def test_a_workload_that_exceeds_its_quota_is_reported_as_partly_ready(tmp_path: Path) -> None:
     workloads = [
         {"name": "limit", "manifest": QUOTA},
         {"name": "web", "arrivals": {"burst": 1, "from": "10s"}, "manifest": workload("web", 10, cpu="10m")},

@@ -54,10 +54,13 @@ class _NodePortTracker:
         for event in events:
             gone = event.type == "DELETED"
             before = event.entry if gone else event.prev_entry
-            for port in () if gone else list_service_node_ports(event.entry.object):
-                held[port] = held.get(port, 0) + 1
-                self._allocator.unreserve(port)
-            for port in () if before is None else list_service_node_ports(before.object):
+            if not gone:
+                for port in list_service_node_ports(event.entry.object):
+                    held[port] = held.get(port, 0) + 1
+                    self._allocator.unreserve(port)
+            if before is None:
+                continue
+            for port in list_service_node_ports(before.object):
                 held[port] -= 1
                 if not held[port]:
                     del held[port]
@@ -155,8 +158,9 @@ class AllocationTransaction:
 
     async def rollback(self) -> None:
         """Releases the allocations after the Service write has failed."""
-        for port in () if self._ctx.dry_run else self._ports:
-            self._allocator.ports.unreserve(port)
+        if not self._ctx.dry_run:
+            for port in self._ports:
+                self._allocator.ports.unreserve(port)
         for ip in self._ips:
             await self._allocator.ips.release(ip)
 

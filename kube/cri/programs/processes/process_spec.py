@@ -199,10 +199,11 @@ def resolve_command(
     name, *arguments = *own, *of_pod
     program = entry_points.find_executable(name, variables, directory, locate)
     # Windows runs a batch file through cmd.exe, for which arguments can't be quoted safely.
-    for argument in of_pod if program.lower().endswith((".bat", ".cmd")) else ():
-        if any(each in argument for each in '"%!&<>^|\r\n'):
-            raise RuntimeServiceError(
-                f'"{program}" is a batch file, so cmd.exe would interpret the argument {argument!r}: '
-                "name an executable in the rule instead"
-            )
+    if program.lower().endswith((".bat", ".cmd")):
+        for argument in of_pod:
+            if any(each in argument for each in '"%!&<>^|\r\n'):
+                raise RuntimeServiceError(
+                    f'"{program}" is a batch file, so cmd.exe would interpret the argument {argument!r}: '
+                    "name an executable in the rule instead"
+                )
     return [program, *arguments]
