@@ -294,7 +294,7 @@ async def test_a_connection_can_change_to_any_protocol(serve):
 
     server = await serve(lambda request: asyncio.sleep(0, HttpStream(Ticker(), websocket=True)))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("kube.apiserver.http.websocket.stream_over_websocket", upgrading)
+        patch.setattr("kube.apiserver.http.responder.stream_over_websocket", upgrading)
         reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
         writer.write(b"GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
         assert await reader.readexactly(6) == b"HELLO "
@@ -572,7 +572,7 @@ async def test_stopping_ends_a_tls_connection_that_an_upgrade_has_closed(
         connected = socket.create_connection(("127.0.0.1", server.port), timeout=30)
         return client_context(authority).wrap_socket(connected, server_hostname="127.0.0.1")
 
-    monkeypatch.setattr("kube.apiserver.http.websocket.stream_over_websocket", upgrading)
+    monkeypatch.setattr("kube.apiserver.http.responder.stream_over_websocket", upgrading)
     tls = create_server_context(authority.issue_server_cert(time.time()), authority.certificate)
     server = await serve(lambda request: asyncio.sleep(0, HttpStream(Ticker(), websocket=True)), tls=tls)
     with await asyncio.to_thread(connect) as client:

@@ -74,8 +74,7 @@ async def test_a_policy_about_custom_resources_is_checked_against_their_crd(clus
 async def test_a_long_policy_is_checked_outside_of_the_event_loop(cluster, monkeypatch):
     threads, check = set(), type_checking.type_check_policy
     monkeypatch.setattr(
-        type_checking,
-        "type_check_policy",
+        "kube.controllers.validatingadmissionpolicystatus.type_check_policy",
         lambda *given: threads.add(threading.current_thread()) or check(*given),
     )
     await start(cluster, validatingadmissionpolicy_status=ValidatingAdmissionPolicyStatusController)

@@ -2,6 +2,11 @@
 
 import subprocess
 import sys
+from pkgutil import iter_modules
+
+import pytest
+
+import kube
 
 PROGRAM = """
 import asyncio, sys
@@ -75,3 +80,23 @@ def test_the_log_of_kube_up_does_not_import_rich() -> None:
     modules = done.stdout.split()
     assert "structlog" in modules
     assert [name for name in modules if name.partition(".")[0] in ("attr", "pygments", "rich")] == []
+
+
+RESOLVING = """
+import sys, types
+from kube.base.on_demand import import_packages
+
+import_packages(tuple(sys.argv[1:]))
+for name, module in list(sys.modules.items()):
+    if name.startswith("kube"):
+        for attribute, value in list(vars(module).items()):
+            if isinstance(value, types.LazyImportType):
+                getattr(module, attribute)
+"""
+
+
+@pytest.mark.long
+def test_every_lazy_import_can_be_resolved() -> None:
+    """Tools such as freezegun read every attribute of every module. A name that only stubs have would stop them."""
+    packages = [f"kube.{each.name}" for each in iter_modules(kube.__path__) if each.ispkg]
+    subprocess.run([sys.executable, "-c", RESOLVING, *packages], check=True)

@@ -9,7 +9,6 @@ import struct
 import zlib
 from collections.abc import Iterator
 from typing import Final
-lazy from zlib import _Compress
 
 GZIP_THRESHOLD_BYTES: Final = 128 * 1024
 GZIP_BYTES_PER_MICROSECOND: Final = 250
@@ -72,6 +71,6 @@ def compress_as_gzip_member(data: bytes) -> bytes:
     return envelope.HEADER + deflate_and_flush(data) + envelope.trailer()
 
 
-def new_gzip_compressor() -> _Compress:
+def new_gzip_compressor() -> zlib._Compress:
     """Returns a new gzip compressor for one response."""
     return zlib.compressobj(_LEVEL, zlib.DEFLATED, _GZIP_WINDOW_BITS)

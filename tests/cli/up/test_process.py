@@ -43,7 +43,7 @@ def up(tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(process, "gc", Mock())
     monkeypatch.setattr(process, "install_stop_handlers", stops.append)
     monkeypatch.setattr(process, "print_ready_message", announce_and_stop)
-    monkeypatch.setattr("kube.cli.up.live.show_status_line", show_status_line)
+    monkeypatch.setattr("kube.cli.up.process.show_status_line", show_status_line)
     return run
 
 
