@@ -1,7 +1,7 @@
 """A log of recent requests from external clients, and the RBAC permissions they needed. Bodies are not kept."""
 
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final, overload
 
 from msgspec import Struct, to_builtins
@@ -61,9 +61,10 @@ class LoggedRequest(Struct, frozen=True, kw_only=True, gc=False, rename="camel")
 class RequestLog:
     """The last 10,000 requests, in response order. It is safe to read from other threads."""
 
-    def __init__(self) -> None:
-        self.dropped = 0
-        """The number of older requests that have been dropped from the log."""
+    def __init__(self, catch_up: Callable[[RequestLog], None] = lambda _: None) -> None:
+        # If another process serves the requests, this adds its new ones before each read.
+        self._catch_up = catch_up
+        self._dropped = 0
         self._requests: deque[LoggedRequest] = deque(maxlen=MAX_LOG_ENTRIES)
         self._needs: dict[tuple[str, str, str, str, str], str] = {}
         """Maps each needed permission (user, agent, group, resource, verb) to its namespace, or to "" if it
@@ -74,10 +75,18 @@ class RequestLog:
         ordered set of (user, agent, namespace, rule).
         """
 
+    @property
+    def dropped(self) -> int:
+        """The number of older requests that have been dropped from the log."""
+        self._catch_up(self)
+        return self._dropped
+
     def __iter__(self) -> Iterator[LoggedRequest]:
+        self._catch_up(self)
         return iter(tuple(self._requests))
 
     def __len__(self) -> int:
+        self._catch_up(self)
         return len(self._requests)
 
     @overload
@@ -87,6 +96,7 @@ class RequestLog:
     def __getitem__(self, index: slice) -> list[LoggedRequest]: ...
 
     def __getitem__(self, index: int | slice) -> LoggedRequest | list[LoggedRequest]:
+        self._catch_up(self)
         return list(self)[index] if isinstance(index, slice) else self._requests[index]
 
     def __repr__(self) -> str:
@@ -94,7 +104,7 @@ class RequestLog:
 
     def add(self, request: LoggedRequest) -> None:
         """Records a request and the RBAC permissions that it needs."""
-        self.dropped += len(self._requests) == MAX_LOG_ENTRIES
+        self._dropped += len(self._requests) == MAX_LOG_ENTRIES
         self._requests.append(request)
         self._record_required_permission(request, request.verb)
         if request.status == 201 and request.verb != "create":  # an apply or update created the object
@@ -126,10 +136,11 @@ class RequestLog:
 
     def clear(self) -> None:
         """Discards all logged requests, and the permissions that were collected from them for ``role()``."""
+        self._catch_up(self)
         self._requests.clear()
         self._needs.clear()
         self._rules.clear()
-        self.dropped = 0
+        self._dropped = 0
 
     def select(self, *, user: str = "", agent: str = "") -> list[LoggedRequest]:
         """Returns the requests from this user and agent. An empty argument matches all."""
@@ -149,6 +160,7 @@ class RequestLog:
         """
         from kube.apimachinery.yaml import writer  # noqa: PLC0415  # lazy import: PyYAML takes 20 ms to import
 
+        self._catch_up(self)
         known, rules = self._needs.copy(), tuple(self._rules)
         if MAX_LOG_ENTRIES in (len(known), len(rules)):
             raise ValueError(

@@ -1,12 +1,14 @@
-"""Finds the writes to which Kubernetes' controllers would respond by deleting or using up an older object."""
+"""Finds the writes to someone else's object that can't be undone, mostly because Kubernetes' controllers would
+respond by deleting it or using it up.
+"""
 
 import re
 from typing import Final
 
-from kube.existing.inventory import Inventory, Item
-from kube.existing.upstream import Tree
+from kube.existing.objects import Inventory, Item, Tree
 
 _AUTOSCALERS: Final = "horizontalpodautoscalers.autoscaling"
+_SIGNING_REQUESTS: Final = "certificatesigningrequests.certificates.k8s.io"
 _BOUND: Final = "pv.kubernetes.io/bind-completed"
 _ADOPTS: Final = {
     "daemonsets.apps": "pods",
@@ -28,13 +30,38 @@ _FIXED_SPECS: Final = {
 """After a change of these specs, putting the old one back does not bring back the pods or the data."""
 _CLAIMS_VOLUMES: Final = ("persistentvolumeclaims", "statefulsets.apps")
 
+STREAMS: Final = ("attach", "exec", "portforward", "proxy")
+"""The subresources that lead to a program, and store nothing."""
+_REVERSIBLE_SUBRESOURCES: Final = ("", "scale", "status")
+_SUBRESOURCE_ACTIONS: Final = {
+    "approval": "it approves or denies",
+    "binding": "it binds",
+    "ephemeralcontainers": "it adds a container to",
+    "eviction": "it deletes",
+    "finalize": "it finalizes",
+    "resize": "it resizes",
+}
+
+
+def find_hazard_of_subresource(subresource: str, old: Item) -> str:
+    """An unknown subresource, such as an extension's, may do anything."""
+    if subresource in _REVERSIBLE_SUBRESOURCES or (old.resource, subresource) == ("serviceaccounts", "token"):
+        return ""
+    action = _SUBRESOURCE_ACTIONS.get(subresource, f"it writes to the subresource {subresource} of")
+    return f"{action} {old}"
+
 
 def find_hazard_of_change(old: Item, new: Item) -> str:
+    """``new`` is the result of a dry run."""
+    if old.is_terminating and set(old.finalizers) - set(new.finalizers):
+        return f"it removes a finalizer from the terminating {old}"
+    if old.resource == _SIGNING_REQUESTS and new.tree.get("status") != old.tree.get("status"):
+        return f"it signs or fails {old}"
     if new.owners - old.owners:
         return f"it gives {old} an owner"
-    if old.resource in _FIXED_SPECS and (new.tree.get("kind") == "Scale" or new.spec != old.spec):
+    if old.resource in _FIXED_SPECS and new.spec != old.spec:
         return f"it changes the spec of {old}"
-    if old.resource in _ADOPTS.values() and new.metadata.get("labels") != old.metadata.get("labels"):
+    if old.resource in _ADOPTS.values() and new.labels != old.labels:
         return f"it changes the labels, and so possibly the owner, of {old}"
     if old.resource == "pods" and new.tree.get("status", {}).get("phase") != old.tree["status"].get("phase"):
         return f"it changes the phase of {old}"
@@ -83,7 +110,7 @@ def would_take_over(new: Item, old: Item) -> bool:
             return any(_may_bind(each["spec"], old, None) for each in templates)
     selector = new.spec.get("selector") or {}
     wanted = selector if new.resource == "replicationcontrollers" else selector.get("matchLabels", {})
-    return bool(wanted.items() <= (old.metadata.get("labels") or {}).items())
+    return bool(wanted.items() <= old.labels.items())
 
 
 def _may_bind(claim: Tree, volume: Item, default_class: str | None) -> bool:

@@ -1,26 +1,26 @@
-"""pytest's side of ``--kube-kubeconfig``: the proxy's process, and a ``KubeServer`` for the existing cluster."""
+"""pytest's side of ``--kube-kubeconfig``: the hooks, and a ``KubeServer`` for the existing cluster."""
 
-import json
 import subprocess
-import sys
+from collections import Counter
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
+from inspect import signature
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any, Final, NoReturn
+from typing import Any, Final, NoReturn, Self, cast
 
 import pytest
 
 from kube.api.helpers.nodes import is_node_ready
 from kube.api.types.core_v1 import Node
-from kube.base.process.forks import close_in_forks
-from kube.cluster.cluster import Cluster
 from kube.cluster.config import ClusterConfig
 from kube.cluster.manifests import apply_to_new_store
+from kube.existing.handle import REFUSAL, GuardError, GuardProcess
+from kube.sdk.client import Client
 from kube.sdk.controller import Controller, Operator
 from kube.sdk.installation import has_webhooks
-from kube.testing.blocking import BlockingContext, BlockingProxy
+from kube.testing.blocking import BlockingContext
 from kube.testing.blocking_client import BlockingClient
+from kube.testing.markers import uses_cluster
 from kube.testing.thread import KubeServer
 
 _HARMLESS_SETTINGS: Final = ("assume_success", "detect_mutations", "listen", "print_logs", "seed")
@@ -35,23 +35,47 @@ def skip(why: str) -> NoReturn:
 
 
 class ExistingServer(KubeServer):
-    """Has the client of a ``KubeServer``. Whatever controls the cluster itself skips the test."""
+    """A ``KubeServer`` whose own cluster never starts. Whatever would control that skips the test."""
 
-    def __init__(self, client: BlockingClient, kubeconfig: str, url: str) -> None:
-        BlockingProxy.__init__(self, SimpleNamespace(client=client._target), client._thread)  # noqa: SLF001  # the same base class
-        self.client, self.kubeconfig, self.url = client, kubeconfig, url
+    def __init__(self, guard: GuardProcess) -> None:
+        super().__init__()
+        self._guard = guard
+        self.kubeconfig = guard.addresses.kubeconfig
+        self.url = guard.addresses.url
+        self.requests = guard.open_log()
+
+    def __enter__(self) -> Self:
+        with ExitStack() as parts:
+            parts.enter_context(self._thread.run_in_background())
+            client = Client.from_kubeconfig(self._guard.addresses.fixture_kubeconfig)
+            self.client = BlockingClient(client, self._thread)
+            parts.callback(self.client._close, "aclose")  # noqa: SLF001  # the same base class
+            parts.callback(self._thread.exit_open_contexts)
+            self._parts = parts.pop_all()
+        return self
+
+    def __exit__(self, kind: object = None, error: object = None, trace: object = None) -> None:
+        self._parts.close()
+
+    @property
+    def _async_client(self) -> Client:
+        return cast("Client", self.client._target)  # noqa: SLF001  # the same base class
 
     @property
     def kubernetes_version(self) -> str:
         return ".".join(self.client.version()["gitVersion"].removeprefix("v").split(".")[:2])
 
-    def _call(self, method: str, /, *_: Any, **__: Any) -> Any:
+    def _call(self, method: str, /, *arguments: Any, **keywords: Any) -> Any:
         __tracebackhide__ = True
+        if method == "settled":
+            call = signature(self._target.settled).bind(*arguments, **keywords)
+            call.apply_defaults()
+            return self._guard.settle(**call.arguments)
         skip(f"it calls {method}")
 
     def __getattr__(self, name: str) -> Any:
         __tracebackhide__ = True
-        if name[0] != "_" and name in dir(Cluster()):
+        if name[0] != "_" and name in dir(self._target):
             skip(f"it uses {name}")
         raise AttributeError(f"'KubeServer' object has no attribute {name!r}")
 
@@ -72,7 +96,7 @@ class ExistingServer(KubeServer):
             if count < wanted or (count and not wanted):
                 skip(f"it asks for {wanted} nodes, and {count} are ready for pods")
         if settings.get("manifests") is not None:
-            client = self._target.client
+            client = self._async_client
             self._thread.call(apply_to_new_store, client, settings["manifests"])
             # Kubernetes serves a new kind only a moment later, and an operator that starts sooner may miss it.
             if problems := self._thread.call(client._kinds.wait_for_pending_crds):  # noqa: SLF001  # not public
@@ -90,66 +114,52 @@ class ExistingCluster:
         _check_command_line(config)
         self._path = Path(path).expanduser().absolute()
         self._parts = ExitStack()
-        self._unanswered = 0
+        self._guard: GuardProcess | None = None
         self._tests: set[str] = set()
-        self._passed = 0
+        self._outcomes = Counter[str]()
+        """Counts the tests that need the cluster."""
+        self._has_run_any_test = False
+        self._has_skipped_any_test = False
         self._notes: list[str] = []
-        self._proxy: dict[str, str] = {}
+
+    @property
+    def guard(self) -> GuardProcess:
+        assert self._guard is not None
+        return self._guard
 
     def pytest_sessionstart(self) -> None:
         if not self._path.is_file():
             raise pytest.UsageError(f"{_FLAG}: {self._path} is not a file")
-        # Neither Ctrl-C nor a signal for pytest's process group may end the cleanup.
-        self._process = process = subprocess.Popen(  # noqa: S603  # runs this package
-            [sys.executable, "-P", "-m", "kube.existing.process", self._path],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            start_new_session=True,
-            creationflags=getattr(subprocess, "CREATE_NEW_PROCESS_GROUP", 0),
-        )
-        self._parts.enter_context(process)
-        close_in_forks(process.stdin)
-        self._proxy = self._ask("start", pytest.UsageError)
+        with _reporting_errors(pytest.UsageError):
+            guard = self._parts.enter_context(GuardProcess(self._path))
+            guard.require_label()
+        self._guard = guard
 
     def pytest_unconfigure(self) -> None:
-        with suppress(BrokenPipeError):
-            self._parts.close()
-
-    def _ask(self, command: str, error: type[BaseException] = pytest.fail.Exception) -> Any:
-        __tracebackhide__ = True
-        process, line = self._process, b""
-        assert process.stdin is not None
-        assert process.stdout is not None
-        self._unanswered += 1
-        with suppress(OSError):
-            process.stdin.write(f"{command}\n".encode())
-            process.stdin.flush()
-        while self._unanswered:  # a timeout may have interrupted an earlier call
-            line = process.stdout.readline()
-            self._unanswered -= 1
-        answer = json.loads(line or '{"error": "the process that cleans up the cluster has ended"}')
-        if "error" in answer:
-            raise error(f"{_FLAG}: {answer['error']}")
-        return answer
+        self._parts.close()
 
     @contextmanager
     def cleaning_up(self, test: str) -> Iterator[None]:
         """Undoes what happens through the proxy during the block."""
-        self._ask("begin")
+        with _reporting_errors(pytest.fail.Exception):
+            self.guard.require_label()  # a tunnel may lead to another cluster by now
+            self.guard.begin()
         self._tests.add(test)
         try:
             yield
         finally:
-            answer = self._ask("end")
-            self._notes += [f"{test}: {each}" for each in answer["notes"]]
-            if answer["failures"]:
-                pytest.fail("\n".join(("The cleanup has failed:", *answer["failures"])), pytrace=False)
+            with _reporting_errors(pytest.fail.Exception):
+                failures, notes = self.guard.end()
+            self._notes += [f"{test}: {each}" for each in notes]
+            if failures:
+                self._notes += [f"{test}: {each}" for each in failures]  # --tb=line shows only the first line
+                pytest.fail("\n".join(("The cleanup has failed:", *failures)), pytrace=False)
 
     @contextmanager
     def connect(self, settings: Mapping[str, Any]) -> Iterator[KubeServer]:
-        with BlockingClient.from_kubeconfig(self._proxy["kubeconfig"]) as client:
-            server = ExistingServer(client, self._proxy["kubeconfig"], self._proxy["url"])
+        with ExistingServer(self.guard) as server:
             server.prepare(settings)
+            server.requests.clear()  # a cluster of the test's own applies the manifests before it logs
             yield server
 
     def skip_unless_supported(self, settings: Mapping[str, Any]) -> None:
@@ -173,8 +183,8 @@ class ExistingCluster:
         report = yield
         if report.when == "call" or (report.when == "setup" and report.failed):
             # After a refused request, a pass says nothing about the code under test.
-            with suppress(pytest.fail.Exception):  # the cleanup reports that
-                reasons = self._ask("refusals")["reasons"]
+            with suppress(GuardError):  # the cleanup reports that
+                reasons = self.guard.take_refusals()
                 if reasons and report.failed and call.excinfo and not _began_with_refusal(call.excinfo.value):
                     self._notes.append(
                         f"{item.nodeid} may have failed because a request was refused: {reasons[0]}"
@@ -187,14 +197,45 @@ class ExistingCluster:
                         line,
                         f"Skipped: needs a cluster of its own: {reasons[0]}",
                     )
-            self._passed += report.passed and item.nodeid in self._tests
+        self._count(item, report)
         return report
 
+    def _count(self, item: pytest.Item, report: pytest.TestReport) -> None:
+        needs_cluster = item.nodeid in self._tests or uses_cluster(item)
+        if report.skipped and not hasattr(report, "wasxfail"):
+            self._has_skipped_any_test = True
+            self._outcomes["skipped"] += needs_cluster
+        elif report.when == "call":
+            self._has_run_any_test = True
+            self._outcomes["run"] += item.nodeid in self._tests
+            self._outcomes["passed"] += item.nodeid in self._tests and report.passed
+
+    def pytest_sessionfinish(self, session: pytest.Session) -> None:
+        """A run that has confirmed nothing on the cluster must not look like a success."""
+        are_all_skipped = self._has_skipped_any_test and not self._has_run_any_test
+        is_unconfirmed = self._outcomes["skipped"] and not self._outcomes["run"]
+        if session.exitstatus == pytest.ExitCode.OK and (are_all_skipped or is_unconfirmed):
+            session.exitstatus = pytest.ExitCode.TESTS_FAILED
+            self._notes.append(
+                f"{_FLAG}: the run fails, because all tests for the cluster were skipped. -rs shows why"
+            )
+
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
-        if self._proxy:
-            terminalreporter.line(f"Tests that passed on {self._proxy['server']}: {self._passed}")
+        if self._guard is not None:
+            terminalreporter.line(
+                f"Tests that passed on {self._guard.addresses.server}: {self._outcomes['passed']}"
+            )
         for note in self._notes:
             terminalreporter.line(note, yellow=True)
+
+
+@contextmanager
+def _reporting_errors(kind: type[BaseException]) -> Iterator[None]:
+    __tracebackhide__ = True
+    try:
+        yield
+    except GuardError as error:
+        raise kind(f"{_FLAG}: {error}") from None
 
 
 def _began_with_refusal(error: BaseException) -> bool:
@@ -202,7 +243,7 @@ def _began_with_refusal(error: BaseException) -> bool:
     while error.__context__ is not None and not error.__suppress_context__:
         error = error.__context__
     return isinstance(error, subprocess.CalledProcessError) or (
-        f"{_FLAG} refuses" in str(error) and not isinstance(error, AssertionError)
+        REFUSAL in str(error) and not isinstance(error, AssertionError)
     )
 
 

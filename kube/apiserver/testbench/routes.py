@@ -91,7 +91,7 @@ def build_routes(
         # "timeout".
         quiet, within = parse_parameters(query, quiet="1s", within="30s")
         try:
-            await wait_until_requests_settle(interceptor, quiet, within)
+            await wait_until_requests_settle(interceptor.listeners, quiet, within)
         except TimeoutError as error:
             raise ApiError(504, errors.TIMEOUT, str(error)) from None
         return {}

@@ -1,10 +1,10 @@
 """Waits until writes to a cluster have stopped."""
 
 from collections import Counter
+from collections.abc import Callable
 from typing import Final
 
 from kube.apiserver.authentication.interface import NODE_PREFIX
-from kube.apiserver.interception import ApiRequestInterceptor
 from kube.apiserver.request_log import MAX_LOG_ENTRIES, LoggedRequest
 from kube.base.durations import Span, parse_positive_duration
 from kube.base.unpatched import asyncio
@@ -12,8 +12,13 @@ from kube.base.unpatched import asyncio
 _MAX_REPORTED_WRITES: Final = 10
 
 
-async def wait_until_requests_settle(interceptor: ApiRequestInterceptor, quiet: Span, limit: Span) -> None:
-    """Waits until no write has happened for the duration ``quiet``. See ``Cluster.settled``."""
+async def wait_until_requests_settle(
+    listeners: list[Callable[[LoggedRequest], None]], quiet: Span, limit: Span
+) -> None:
+    """Waits until no write has happened for the duration ``quiet``. See ``Cluster.settled``.
+
+    The owner of ``listeners`` calls each with every request.
+    """
     quiet, limit = parse_positive_duration(quiet, "quiet"), parse_positive_duration(limit, "timeout")
     if limit < quiet:
         raise ValueError(f"the timeout of {limit:g} s is shorter than the quiet time of {quiet:g} s")
@@ -29,7 +34,7 @@ async def wait_until_requests_settle(interceptor: ApiRequestInterceptor, quiet: 
                 writes.popitem()
             writes[_describe_request(request)] += 1
 
-    interceptor.listeners.append(record_write)
+    listeners.append(record_write)
     try:
         while (left := last + quiet - now()) > 1e-6:  # tolerate rounding errors
             if now() >= begin + limit:
@@ -41,7 +46,7 @@ async def wait_until_requests_settle(interceptor: ApiRequestInterceptor, quiet: 
                 )
             await asyncio.sleep(min(left, max(begin + limit - now(), 1e-3)))
     finally:
-        interceptor.listeners.remove(record_write)
+        listeners.remove(record_write)
 
 
 def _is_heartbeat(request: LoggedRequest) -> bool:

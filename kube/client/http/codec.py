@@ -79,6 +79,7 @@ class HTTPRequest(msgspec.Struct, frozen=True):
     query: tuple[tuple[str, str], ...]
     body: bytes
     content_type: str
+    accept: str = JSON
 
 
 def encode_request(request: ApiRequest) -> HTTPRequest:

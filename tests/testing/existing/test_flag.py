@@ -146,8 +146,8 @@ def test_everything_that_a_test_has_created_is_gone_before_the_next_one(cluster,
         def test_litter(kube_server, turn):
             client = kube_server.client
             for namespace in ("new", "old"):
-                client.create(build("Site", "a", "example.com/v1", HELD, spec={}), namespace=namespace)
-                client.create(build("ConfigMap", "a", metadata=HELD), namespace=namespace)
+                for each in (build("Site", "a", "example.com/v1", spec={}), build("ConfigMap", "a")):
+                    client.patch(client.create(each, namespace=namespace), {"metadata": HELD})
                 client.create(build_workload("Deployment", "web", replicas=2), namespace=namespace)
             client.create(build("Service", "web", spec={"selector": {"app": "web"}, "ports": [{"port": 80}]}))
             claims = [{"metadata": {"name": "data"}, "spec": CLAIM}]
