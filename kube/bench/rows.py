@@ -8,7 +8,7 @@ from statistics import median
 from typing import NamedTuple
 
 from kube.bench.definition import Step
-from kube.bench.http.load import Sample
+from kube.bench.http.load import BUSY, Sample
 from kube.bench.reporting.report import Report
 from kube.bench.reporting.results import (
     GENERATOR_CHART,
@@ -88,12 +88,15 @@ class PlannedThreshold:
 class Costs:
     """What an operator has used in a step. None stands for what could not be measured."""
 
-    requests: Counter[str] | None
+    requests: Counter[str]
     """The keys are ``all``, ``writes``, ``failed``, and names such as ``patch pods/status``."""
     processor_time: float | None
     memory: float | None
     changes: int = 0
     is_incomplete: bool = False
+    proxy_time: float | None = None
+    proxy_delay: float | None = None
+    """The proxy's processor time, and how long it held the writes back. The command's own cluster needs no proxy."""
 
 
 @dataclass
@@ -119,13 +122,16 @@ class Measurement:
     """Whether the copies were done without the operator, so that their times say nothing about it."""
 
     lateness: "array[float]" = field(default_factory=lambda: array("d"))
-    """By how much the generator itself has delayed each arrival. This and the next five fields locate a bottleneck."""
+    """By how much the generator itself has delayed each arrival. This and the next seven fields locate a bottleneck."""
     is_generator_overloaded: bool = False
     server_demand: float = 0.0
     """The share of the step in which the server had a processor or waited for one."""
     has_seen_pods: bool = False
     operator_running: float = 0.0
     operator_queued: float = 0.0
+    proxy_demand: float = 0.0
+    proxy_delay: float = 0.0
+    """The time for which the proxy held the operator's writes back, as a share of the step."""
 
     failures: list[Failure] = field(default_factory=list)
     """This field and the following are for a step with faults."""
@@ -138,6 +144,17 @@ class Measurement:
     def list_response_times(self) -> list[array[float]]:
         """Returns the times that only the cluster causes: those of each verb's requests, and of their events."""
         return [self.times[name] for name in (*LATENCIES.values(), WATCH_LAG) if self.times.get(name)]
+
+    def blame_proxy(self, *, is_paced: bool) -> str:
+        """Returns the evidence that the operator's proxy was the bottleneck, if there is any.
+
+        At a fixed rate, many short delays side by side add up without holding anything up.
+        """
+        if self.proxy_demand > BUSY:
+            return f"it was busy for {min(self.proxy_demand, 1):.0%} of the time"
+        if self.proxy_delay > 0.5 and not is_paced:
+            return "the operator's writes waited in it for more than half of the time"
+        return ""
 
     def find_percentile(self, row: PossibleRow) -> float | None:
         """Returns the row's milliseconds, or None if the step has measured no such time."""
@@ -229,33 +246,38 @@ def add_costs(report: Report, step: str, costs: Costs, objects: int) -> None:
         row.is_incomplete |= costs.is_incomplete
         return row
 
-    if costs.requests is not None:
-        chart = f"{step}: requests" if step else "Requests"
-        names = {"all": "requests", "writes": "writes", "failed": "failed requests"}
-        earlier_runs = len(find_row("operator requests", PER_OBJECT, chart=chart).samples)
-        for key in dict.fromkeys([*names, *dict(costs.requests.most_common())]):
-            if step or key != "writes":
-                row = find_row(f"operator {names.get(key, key)}", PER_OBJECT, chart=chart)
-                row.is_detail = key not in ("all", "writes")
-                row.samples += [0.0] * (earlier_runs - len(row.samples))
-                row.samples.append(costs.requests[key] / objects)
-        for row in report.result.rows:
-            if row.chart == chart and len(row.samples) == earlier_runs:
-                row.samples.append(0.0)
+    chart = f"{step}: requests" if step else "Requests"
+    names = {"all": "requests", "writes": "writes", "failed": "failed requests"}
+    earlier_runs = len(find_row("operator requests", PER_OBJECT, chart=chart).samples)
+    for key in dict.fromkeys([*names, *dict(costs.requests.most_common())]):
+        if step or key != "writes":
+            row = find_row(f"operator {names.get(key, key)}", PER_OBJECT, chart=chart)
+            row.is_detail = key not in ("all", "writes")
+            row.samples += [0.0] * (earlier_runs - len(row.samples))
+            row.samples.append(costs.requests[key] / objects)
+    for row in report.result.rows:
+        if row.chart == chart and len(row.samples) == earlier_runs:
+            row.samples.append(0.0)
     if costs.processor_time is not None:
         row = find_row("operator CPU per object", "ms", chart="The operator's processor time")
         row.samples.append(1e3 * costs.processor_time / objects)
     if costs.memory is not None:
         find_row("operator peak memory", "MiB").samples.append(costs.memory)
+    for name, seconds in (("processor time", costs.proxy_time), ("delay of writes", costs.proxy_delay)):
+        if seconds is not None and not step:
+            row = report.row(f"proxy: {name} for each object", "ms", chart="The cost of the operator's proxy")
+            row.samples.append(1e3 * seconds / objects)
 
 
 def sum_costs(steps: list[Costs]) -> Costs:
     first = steps[0]
     return Costs(
-        None if first.requests is None else sum((each.requests or Counter() for each in steps), Counter()),
+        sum((each.requests for each in steps), Counter()),
         None if first.processor_time is None else sum(each.processor_time or 0 for each in steps),
         None if first.memory is None else max(each.memory or 0 for each in steps),
         is_incomplete=any(each.is_incomplete for each in steps),
+        proxy_time=None if first.proxy_time is None else sum(each.proxy_time or 0 for each in steps),
+        proxy_delay=None if first.proxy_delay is None else sum(each.proxy_delay or 0 for each in steps),
     )
 
 

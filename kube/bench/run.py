@@ -46,12 +46,13 @@ from kube.bench.running.leftovers import describe_leftovers
 from kube.bench.running.monitor import build_step_timelines
 from kube.bench.running.neighbors import Neighbors
 from kube.bench.running.operator_process import OperatorProcess, open_operator
+from kube.bench.running.operator_proxy import open_proxy
 from kube.bench.running.operator_steps import OperatorSteps
 from kube.bench.running.preparation import NEW_CRD_SECONDS, Preparation
 from kube.bench.running.request_counts import USER, AuditLog
 from kube.bench.running.runner import Run
 from kube.bench.servers import Programs, kube_up, permit_user, programs, wait_for_nodes
-from kube.client.kubeconfig.kubeconfig import Kubeconfig, build_kubeconfig, load
+from kube.client.kubeconfig.kubeconfig import build_kubeconfig, load
 from kube.sdk.client import Client
 from kube.sdk.lenient_apply import LenientApplyClient
 from kube.sdk.manifest_reader import read_manifests
@@ -218,8 +219,7 @@ def _borrow_cluster(report: Report, plan: Plan, options: RunOptions) -> RunOnce:
     path = options.kubeconfig
     endpoint = endpoint_of(options.kubeconfig, options.context, ask=not options.yes, preview=plan.preview)
     # The user may switch contexts during the run.
-    config = load(path)
-    context = options.context or config.current_context
+    context = options.context or load(path).current_context
     join = subprocess.list2cmdline if os.name == "nt" else shlex.join
     kubectl = join(["kubectl", f"--kubeconfig={options.kubeconfig}", f"--context={context}"])
     with endpoint.keep_alive():
@@ -237,8 +237,11 @@ def _borrow_cluster(report: Report, plan: Plan, options: RunOptions) -> RunOnce:
         report.note(note)
     if plan.command:
         report.result.facts["Left out"] = (
-            "the operator's requests, and the server's processor time and memory, which need the command's own "
-            "cluster. Of the operator's writes, only changes of the copies are visible"
+            "the server's processor time and memory, which need the command's own cluster"
+        )
+        report.result.facts["Proxy"] = (
+            "the operator reaches the cluster through a local proxy, which counts its requests and undoes its writes. "
+            "It reads an object before each write to it, and the times include that"
         )
 
     def refuse(harms: Harms) -> None:
@@ -254,8 +257,9 @@ def _borrow_cluster(report: Report, plan: Plan, options: RunOptions) -> RunOnce:
         with _keeping_invalid_run(record), ExitStack() as stack:
             operator = None
             if plan.command:
-                chosen = _select_context(config, context, target.namespace)
-                operator = stack.enter_context(open_operator(plan.command, chosen, report))
+                proxy = stack.enter_context(open_proxy(path, context, target, record))
+                config = proxy.build_kubeconfig(target.namespace)
+                operator = stack.enter_context(open_operator(plan.command, config, report, proxy))
             cleanup = stack.enter_context(RunCleanup(target, report.progress, kubectl))
             if operator:
                 stack.callback(operator.revive)
@@ -267,17 +271,6 @@ def _borrow_cluster(report: Report, plan: Plan, options: RunOptions) -> RunOnce:
         return record
 
     return run_once
-
-
-def _select_context(config: Kubeconfig, name: str, namespace: str) -> Kubeconfig:
-    """The operator gets no credentials for other clusters."""
-    context = config.contexts[name]
-    return Kubeconfig(
-        {context["cluster"]: config.clusters[context["cluster"]]},
-        {user: entry for user, entry in config.users.items() if user == context.get("user")},
-        {name: {**context, "namespace": namespace}},
-        name,
-    )
 
 
 class _OwnClusters:
@@ -311,12 +304,12 @@ class _OwnClusters:
             if plan.namespace and not endpoint.call("GET", f"{NAMESPACES}/{plan.namespace}", allowed=404):
                 target.create_namespace()
             operator = None
-            if plan.command:
+            if log:
                 ca = load(cluster.folder / "written").connection().ca
                 config = build_kubeconfig(
                     "bench", cluster.admin.url, ca=ca, token=token, user=USER, namespace=target.namespace
                 )
-                operator = stack.enter_context(open_operator(plan.command, config, report))
+                operator = stack.enter_context(open_operator(plan.command, config, report, log))
             cleanup = RunCleanup(target, report.progress)
             if options.up:  # options such as --data-dir make the objects outlast the process
                 stack.enter_context(cleanup)
@@ -324,7 +317,7 @@ class _OwnClusters:
                     stack.callback(operator.revive)
             stack.enter_context(_explaining(record, cluster.folder / "config", None))
             prepared = Preparation(plan, target, Discovery(plan, target), cleanup)
-            run_steps(record, prepared, report.progress, operator, log)
+            run_steps(record, prepared, report.progress, operator)
         return record
 
     def _inspect_nodes(self, record: RunRecord, endpoint: ApiEndpoint, flags: list[str]) -> None:
@@ -475,7 +468,6 @@ def run_steps(
     prepared: Preparation,
     progress: Callable[[str], None],
     operator: OperatorProcess | None = None,
-    log: AuditLog | None = None,
 ) -> None:
     """Raises BenchmarkError. The record then has what was measured so far."""
 
@@ -494,7 +486,7 @@ def run_steps(
     with Generator(pids) as generator:
         running = Run(generator, prepared, show_progress)
         try:
-            measure = OperatorSteps(running, operator, log).measure if operator else running.measure
+            measure = OperatorSteps(running, operator).measure if operator else running.measure
         except BenchmarkError as error:
             raise BenchmarkError(f"{error}{describe_output()}") from None
         try:

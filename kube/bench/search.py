@@ -28,6 +28,7 @@ NEARLY_SATURATED = 0.9
 """On a loaded machine, a server that keeps up can be this busy, because it waits for a processor at each wake-up."""
 OPERATOR = "the operator"
 CLUSTER = "the cluster"
+PROXY = "the operator's proxy"
 GENERATOR = "the load generator"
 
 
@@ -114,6 +115,8 @@ def _find_bottleneck(measurement: Measurement, times: list[float], rank: int) ->
         return GENERATOR, "it had no time to spare", True
     if late > total / 2:
         return GENERATOR, f"it sent requests {figure(1e3 * late)} ms late (p{rank})", True
+    if evidence := measurement.blame_proxy(is_paced=True):
+        return PROXY, evidence, True
     answer = max(percentile(each, rank) for each in measurement.list_response_times())
     answered = f"a copy took {figure(1e3 * total)} ms, and a request or its event {figure(1e3 * answer)} ms (p{rank})"
     demand = measurement.server_demand
@@ -127,6 +130,10 @@ def _find_bottleneck(measurement: Measurement, times: list[float], rank: int) ->
     queued = measurement.operator_queued
     if queued > 1 - BUSY and queued + measurement.operator_running > BUSY:
         return OPERATOR, f"it waited for a processor for {min(queued, 1):.0%} of the time", True
+    if (
+        measurement.proxy_delay > 1 - BUSY
+    ):  # an operator that waits for each response would be faster without it
+        return f"{OPERATOR} or its proxy", f"{answered}, but the proxy delayed its writes", True
     if demand > NEARLY_SATURATED:
         return OPERATOR, f"{answered}, but {busy}", True
     return OPERATOR, answered, False

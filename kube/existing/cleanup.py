@@ -57,7 +57,7 @@ class Cleanup:
         self._errors: dict[str, str] = {}
         """The last error for each object, by UID."""
 
-    async def run(self, seconds: float, outage_seconds: float = OUTAGE_SECONDS) -> list[str]:
+    async def run(self, seconds: float, outage_seconds: float) -> list[str]:
         """Returns what is not cleaned up. Unless ``is_done`` is set then, it can be called again."""
         clock = self._clock
         began = answered = clock.monotonic()

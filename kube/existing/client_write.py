@@ -4,7 +4,7 @@ The proxy reads an object before it decides about a write. Someone else can chan
 the write is sent with a precondition.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final, Self
 
 import msgspec
@@ -29,16 +29,17 @@ class ClientWrite:
     """``data`` as a JSON tree, or None if it is empty or malformed."""
     journals: tuple[Journal, ...]
     """Those that were open when it arrived."""
+    arrived: float
 
     @classmethod
     def decode(
-        cls, request: HttpRequest, info: RequestInfo, data: bytes, journals: tuple[Journal, ...]
+        cls, request: HttpRequest, info: RequestInfo, data: bytes, journals: tuple[Journal, ...], now: float
     ) -> Self:
         # Every client of Kubernetes reads JSON, even if it prefers protobuf.
         accepted = [each for each in request.header("Accept").split(",") if each.strip().startswith(JSON)]
         request.headers["Accept"] = ",".join((*(each for each in accepted if "as=Table" not in each), JSON))
         request.headers["Accept-Encoding"] = "identity"
-        return cls(request, info, data, decode_body(data, request.header("Content-Type")), journals)
+        return cls(request, info, data, decode_body(data, request.header("Content-Type")), journals, now)
 
     @property
     def journal(self) -> Journal:
@@ -100,7 +101,9 @@ class ClientWrite:
         pinned = pin_version(self.body, old.version) if old.version else None
         if pinned is None:
             return self
-        if self.may_create and isinstance(pinned, dict):  # or it would create an object that was deleted meanwhile
+        if self.may_create and isinstance(
+            pinned, dict
+        ):  # or it would create an object that was deleted meanwhile
             pinned["metadata"].setdefault("uid", old.uid)
         return self._with_body(pinned)
 
@@ -147,13 +150,13 @@ class ClientWrite:
         request = HttpRequest(
             self.http.method, f"{self.http.target}{separator}{query}", self.http.headers.copy()
         )
-        return type(self)(request, self.info, self.data, self.body, self.journals)
+        return replace(self, http=request)
 
     def _with_body(self, body: Any) -> Self:
         request = HttpRequest(self.http.method, self.http.target, self.http.headers.copy())
         if self.info.verb != "patch":  # that of a patch names its kind, and JSON is YAML too
             request.headers["Content-Type"] = JSON
-        return type(self)(request, self.info, msgspec.json.encode(body), body, self.journals)
+        return replace(self, http=request, data=msgspec.json.encode(body), body=body)
 
 
 def _as_map(value: object) -> Tree:

@@ -42,16 +42,16 @@ class Guard:
             journal.share_clients(self._recorder.journals[-1])
         self._recorder.journals.append(journal)
 
-    async def end(self, outage_seconds: float = cleanup.OUTAGE_SECONDS) -> Findings:
+    async def end(self, *, notes_strangers: bool = True) -> Findings:
         """Cleans up after the last ``begin``. What is left is tried again by the next one, and by ``finish``."""
         journals = self._recorder.journals
         oldest = journals[0].before
         work = Cleanup(self._upstream, journals[-1], self._recorder, self._clock)
-        failures = await work.run(cleanup.TIMEOUT_SECONDS, outage_seconds)
+        failures = await work.run(cleanup.TIMEOUT_SECONDS, cleanup.OUTAGE_SECONDS)
         journals.pop()
         if not work.is_done:
             self._unfinished.append(work)
-        if work.now is None:
+        if work.now is None or not notes_strangers:
             return Findings(failures, work.notes)
         return Findings(failures, work.notes + self._describe_differences(work.journal, oldest, work.now))
 

@@ -63,9 +63,13 @@ class GuardProcess:
             raise
         return self
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(self, kind: type[BaseException] | None = None, *_: object) -> None:
         with suppress(BrokenPipeError):
-            self._process.__exit__(None, None, None)
+            self._process.__exit__(kind, None, None)  # after Ctrl-C, the cleanup goes on by itself
+
+    def require_direct_route(self) -> None:
+        """Raises GuardError if the user's clients would reach the cluster through another proxy, which this one can't."""
+        self._ask("require_direct_route")
 
     def require_label(self) -> None:
         """Raises GuardError unless the cluster is labelled as disposable."""
@@ -75,9 +79,12 @@ class GuardProcess:
         """Lets the proxy accept writes. Calls can be nested. New objects with ``labels`` are cleaned up too."""
         self._ask("begin", dict(labels or {}))
 
-    def end(self) -> tuple[list[str], list[str]]:
-        """Undoes what has happened since the last ``begin``. Returns what is not undone, and notes for the user."""
-        failures, notes = self._ask("end")
+    def end(self, *, notes_strangers: bool = True) -> tuple[list[str], list[str]]:
+        """Undoes what has happened since the last ``begin``. Returns what is not undone, and notes for the user.
+
+        With ``notes_strangers``, these include the objects that others have created or deleted meanwhile.
+        """
+        failures, notes = self._ask("end", notes_strangers)
         return failures, notes
 
     def take_refusals(self) -> list[str]:
@@ -89,6 +96,10 @@ class GuardProcess:
         self._ask(
             "settle", parse_positive_duration(quiet, "quiet"), parse_positive_duration(timeout, "timeout")
         )
+
+    def read_delay(self) -> float:
+        """Returns the total of the seconds for which writes have waited in the proxy."""
+        return float(self._ask("read_delay"))
 
     def open_reader(self) -> RequestReader:
         return RequestReader(Path(self.addresses.request_file))

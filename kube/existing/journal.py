@@ -92,7 +92,8 @@ class Journal:
     def has_direct_tie(self, item: Item) -> bool:
         if not item.uid or item.uid in self.before.items:
             return False
-        if self.labels and self.labels.items() <= item.labels.items():
+        # The test may have copied the labels to the object of someone else.
+        if self.labels and self.labels.items() <= item.labels.items() and item.uid not in self.changes:
             return True
         # If its list has failed before the test, the object may be older, and only adopted.
         return bool(item.owners) and item.owners <= self.own.keys() and not self.before.may_contain(item)

@@ -44,10 +44,7 @@ class Commands:
         """Raises KubeconfigError."""
         config = kubeconfig.load(Path(path))
         connection = config.checked_connection(context)
-        if connection.proxy_url or proxy_url_from_environment(connection.server, os.environ):
-            raise KubeconfigError(
-                f"{connection.server} is behind a proxy, which is not supported: connect directly, or through a tunnel"
-            )
+        self._proxy_url = connection.proxy_url
         self._path = path
         self._stack = stack
         self._server = connection.server
@@ -78,6 +75,12 @@ class Commands:
             self._server, server.url, paths[0], paths[1], str(self._folder / "requests"), os.getpid()
         )
 
+    async def require_direct_route(self) -> None:
+        if self._proxy_url or proxy_url_from_environment(self._server, os.environ):
+            raise KubeconfigError(
+                f"{self._server} is behind a proxy, which is not supported: connect directly, or through a tunnel"
+            )
+
     async def require_label(self) -> None:
         namespace = await self._cluster.request("GET", "/api/v1/namespaces/kube-system") or {}
         if namespace.get("metadata", {}).get("labels", {}).get(LABEL) != "true":
@@ -91,8 +94,11 @@ class Commands:
         await self._guard.begin(labels)
         self._recorder.refusals.clear()
 
-    async def end(self) -> Findings:
-        return await self._guard.end()
+    async def end(self, notes_strangers: bool) -> Findings:
+        return await self._guard.end(notes_strangers=notes_strangers)
+
+    async def read_delay(self) -> float:
+        return self._recorder.delay_seconds
 
     async def take_refusals(self) -> list[str]:
         reasons, self._recorder.refusals = self._recorder.refusals, []

@@ -51,6 +51,8 @@ class Recorder:
         self.refusals: list[str] = []
         self.watches = Counter[str]()
         """The number of the clients' open watches for each resource."""
+        self.delay_seconds = 0.0
+        """The total time between the arrival of each write and its sending."""
         self.write_count = 0
         """Grows whenever the journal gets an entry."""
         self._upstream = upstream
@@ -64,7 +66,7 @@ class Recorder:
         data = await request.body()
         if not self.journals:
             raise ApiError(405, "MethodNotAllowed", "no test is running, so nothing would undo this write")
-        write = ClientWrite.decode(request, info, data, tuple(self.journals))
+        write = ClientWrite.decode(request, info, data, tuple(self.journals), self._clock.monotonic())
 
         async def finish() -> Outcome | ApiError:
             try:
@@ -315,6 +317,8 @@ class Recorder:
         return Item(old.endpoint, apply_merge_patch(old.tree, patch))
 
     async def _send(self, write: ClientWrite) -> HttpResponse:
+        if not write.is_dry_run:
+            self.delay_seconds += self._clock.monotonic() - write.arrived
         return await self._upstream.send(write.http, write.data)
 
     async def _is_known_as_own(self, item: Item, journals: list[Journal]) -> bool:

@@ -132,6 +132,7 @@ class ExistingCluster:
             raise pytest.UsageError(f"{_FLAG}: {self._path} is not a file")
         with _reporting_errors(pytest.UsageError):
             guard = self._parts.enter_context(GuardProcess(self._path))
+            guard.require_direct_route()
             guard.require_label()
         self._guard = guard
 

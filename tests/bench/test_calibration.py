@@ -257,6 +257,7 @@ def measure_operator(fake, monkeypatch, *steps, timeout=60, on_restart=(), timer
         operator.earlier_lines = count_lines()
 
     operator = SimpleNamespace(
+        log=AuditLog(Path()),
         start=start,
         terminate=terminate,
         check=lambda: None,
@@ -278,7 +279,7 @@ def measure_operator(fake, monkeypatch, *steps, timeout=60, on_restart=(), timer
         fake.call_later(after, log, "update", "leases")
     report = Report(RunResult(benchmark="operator", rows=[]))
     record = RunRecord(prepared.plan, "")
-    run_steps(record, prepared, report.progress, operator, AuditLog(Path()))
+    run_steps(record, prepared, report.progress, operator)
     add_run(report, record)
     return report.result
 

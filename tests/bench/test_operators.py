@@ -111,15 +111,78 @@ def test_a_threshold_replaces_a_check_and_an_annotation_gets_no_time():
 
 @pytest.mark.long
 @pytest.mark.usefixtures("brief")
-def test_on_another_cluster_the_fault_is_named_without_the_rows_of_our_server(server):
-    options = [f"--kubeconfig={server.kubeconfig}", "--yes", "--allow=cluster", "--expect=requests: all <= 9"]
-    result = measure_life(*options, UPDATE, faults=["rewrites"])
-    rewrites, requests = list_alarms(result)
-    assert re.match("fails: restart: the operator rewrites .* changed [34] of 4 copies", rewrites)
-    assert requests.startswith("not checked: requests: all")
-    assert not [name for name in read_medians(result) if re.search("requests|writes|server", name)]
-    assert "the operator's requests" in result.facts["Left out"]
+def test_another_cluster_gives_the_same_verdict_and_requests_with_the_cost_of_the_proxy(server):
+    options = [
+        f"--kubeconfig={server.kubeconfig}",
+        "--yes",
+        "--allow=cluster",
+        "--expect=requests: all <= 99",
+    ]
+    result = measure_life(*options, UPDATE, faults=["stamps"])
+    (alarm,) = list_alarms(result)
+    assert re.match(
+        "fails: restart: the operator rewrites .* to 0 of 4 copies, and changed [34] other", alarm
+    )
+    medians = read_medians(result)
+    assert medians["requests: patch pages/status"] == 2
+    assert medians["proxy: delay of writes for each object"] > 0
+    assert ("proxy: processor time for each object" in medians) == (sys.platform == "linux")
+    assert not [name for name in medians if "server" in name]
     assert not server.client.list("customresourcedefinitions").items
+
+
+LITTERING = """
+import os, sys
+from kube import ApiError
+from kube.testing import BlockingClient
+
+with BlockingClient.from_kubeconfig() as client:
+    client.create({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "litter", "namespace": "default"}})
+    client.patch("configmap/older", {"metadata": {"annotations": {"seen": "yes"}}}, namespace="default")
+    try:
+        client.delete("configmap/older", namespace="default", dry_run=sys.argv[1] == "spares")
+    except ApiError:
+        pass
+os.execv(sys.executable, sys.argv[2:])
+"""
+
+
+@pytest.mark.long
+@needs.shell
+@pytest.mark.parametrize("habit", ["spares", "deletes"])
+def test_an_operator_leaves_another_cluster_as_it_was_and_a_refused_write_makes_the_run_invalid(
+    server, habit
+):
+    server.client.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "older"}})
+    options = [
+        "--object=page.json",
+        "--setup=crd.json",
+        "--count=2",
+        "--runs=1",
+        "--quiet=0.1",
+        "--allow=cluster",
+    ]
+    command = [sys.executable, "-c", LITTERING, habit, *PACED, "100", "finalizes"]
+    result = measure(
+        "operator", operator, [*options, "--yes", f"--kubeconfig={server.kubeconfig}", "--", *command]
+    )
+    assert ["it deletes configmaps/older" in each for each in result.invalid] == [True] * (habit == "deletes")
+    assert not server.client.get("configmap/older").metadata.annotations
+    assert server.client.get("secret/litter", missing_ok=True) is None
+    assert [each.status for each in server.requests.writes() if each.name == "litter"] == [201, 200]
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_paced", "evidence"),
+    [
+        ({"proxy_demand": 0.9}, True, "it was busy for 90% of the time"),
+        ({"proxy_demand": 0.5, "proxy_delay": 0.4}, False, ""),
+        ({"proxy_delay": 0.6}, False, "the operator's writes waited in it for more than half of the time"),
+        ({"proxy_delay": 0.6}, True, ""),
+    ],
+)
+def test_the_proxy_is_the_bottleneck_if_it_is_busy_or_holds_the_writes_back(fields, is_paced, evidence):
+    assert rows.Measurement(**fields).blame_proxy(is_paced=is_paced) == evidence
 
 
 @pytest.mark.long

@@ -81,6 +81,8 @@ def test_a_threshold_below_the_time_of_a_single_copy_has_no_rate():
         ({"operator_running": 0.95}, search.OPERATOR, False),
         ({"operator_running": 0.2, "operator_queued": 0.3, "server_demand": 0.6}, search.OPERATOR, False),
         ({"operator_running": 0.4, "operator_queued": 0.55}, search.OPERATOR, True),
+        ({"proxy_demand": 0.9}, search.PROXY, True),
+        ({"proxy_demand": 0.5, "proxy_delay": 0.3}, "the operator or its proxy", True),
         ({"has_seen_pods": True}, search.OPERATOR, False),
         ({"has_seen_pods": True, "sample": Sample()}, "the operator or the cluster", True),
         ({"server_demand": 0.92}, search.OPERATOR, True),

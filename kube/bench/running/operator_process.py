@@ -12,6 +12,8 @@ from kube.base.process.usage import read_cpu_seconds, read_memory_bytes
 from kube.bench.errors import BenchmarkError
 from kube.bench.processes import directory, read_run_queue_seconds
 from kube.bench.reporting.report import Report
+from kube.bench.running.operator_proxy import OperatorProxy
+from kube.bench.running.request_counts import AuditLog
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
 from kube.shake.programs import SubprocessProgram
 from kube.shake.settings import ShakeSetupError
@@ -22,7 +24,15 @@ GRACE_SECONDS = 10.0
 class OperatorProcess:
     """The figures cover the process and its descendants since the last start, and need Linux."""
 
-    def __init__(self, program: SubprocessProgram, runner: asyncio.Runner, report: Report) -> None:
+    def __init__(
+        self,
+        program: SubprocessProgram,
+        runner: asyncio.Runner,
+        report: Report,
+        log: AuditLog | OperatorProxy,
+    ) -> None:
+        self.log = log
+        """Has the operator's requests."""
         self._program = program
         self._runner = runner
         self._report = report
@@ -87,10 +97,12 @@ class OperatorProcess:
 
 
 @contextmanager
-def open_operator(command: Sequence[str], config: Kubeconfig, report: Report) -> Iterator[OperatorProcess]:
+def open_operator(
+    command: Sequence[str], config: Kubeconfig, report: Report, log: AuditLog | OperatorProxy
+) -> Iterator[OperatorProcess]:
     """Yields an operator that is not started yet, and kills it on exit."""
     with directory() as folder, asyncio.Runner() as runner:
-        operator = OperatorProcess(SubprocessProgram(command, folder, config), runner, report)
+        operator = OperatorProcess(SubprocessProgram(command, folder, config), runner, report, log)
         try:
             yield operator
         finally:

@@ -2,7 +2,7 @@
 
 An operator often goes on working after its objects are ready. So a step ends only when the operator has stopped
 writing, and the next step is not charged for that work. On the command's own cluster, the audit log has every
-request. On any other cluster, only the changes of the copies are visible, through the run's watches.
+request. On any other cluster, the proxy in front of it has them.
 """
 
 import re
@@ -18,23 +18,27 @@ from kube.bench.processes import HAS_PROC
 from kube.bench.reporting.results import Check
 from kube.bench.rows import COPY_READY, Costs, Measurement
 from kube.bench.running.operator_process import OperatorProcess
-from kube.bench.running.request_counts import AuditedRequest, AuditLog
+from kube.bench.running.operator_proxy import OperatorProxy, ProxyUsage
+from kube.bench.running.request_counts import AuditedRequest
 from kube.bench.running.runner import Run
 
 ENDLESS_CHANGES = 10
 """An operator that changes the average copy this often after it is ready is not waited for until the timeout."""
 ENDLESS_SECONDS = 10.0
+LEAST_JUDGED_SECONDS = 1.0
+"""In a shorter step, the share of the proxy is mostly noise."""
 IDLE_PERIODS = 6
 """After a write in an idle period, the operator must be silent for this many more, which a timer rarely is."""
+_UNUSED = ProxyUsage(0.0, 0.0, 0.0)
 
 
 class OperatorSteps:
     """Starts the operator, and waits until it serves. The methods raise BenchmarkError."""
 
-    def __init__(self, run: Run, operator: OperatorProcess, log: AuditLog | None) -> None:
+    def __init__(self, run: Run, operator: OperatorProcess) -> None:
         self._run = run
         self._operator = operator
-        self._log = log
+        self._proxy = operator.log if isinstance(operator.log, OperatorProxy) else None
         self._plan = run.prepared.plan
         self._changes = run.observer.changes
         self._requests: list[AuditedRequest] = []
@@ -56,6 +60,7 @@ class OperatorSteps:
         self._requests.clear()
         self._changes.clear()
         used = 0.0 if step.restart else operator.measure_processor_time()
+        proxy_before = self._measure_proxy()
         if step.restart:
             measurement = self._measure_restart(step)
         elif step.idle:
@@ -63,25 +68,27 @@ class OperatorSteps:
         else:
             measurement = self._measure_load(step)
         measurement.costs = Costs(
-            requests=_count_requests(self._requests) if self._log else None,
+            requests=_count_requests(self._requests),
             processor_time=operator.measure_processor_time() - used if HAS_PROC else None,
             memory=operator.measure_peak_memory() if HAS_PROC else None,
             changes=self._changes.total(),
             is_incomplete=self._is_restless and not step.idle,
         )
+        if self._proxy:
+            usage = self._measure_proxy(proxy_before)
+            measurement.costs.proxy_delay = usage.delay
+            measurement.costs.proxy_time = usage.running if HAS_PROC else None
         if step.idle:
             measurement.guarantees["idle"] = self._judge_idle(step)
         return measurement
 
+    def _measure_proxy(self, since: ProxyUsage = _UNUSED) -> ProxyUsage:
+        now = self._proxy.measure_usage() if self._proxy else _UNUSED
+        return ProxyUsage(now.running - since.running, now.queued - since.queued, now.delay - since.delay)
+
     def _wait_until_serving(self) -> None:
         steps = self._plan.steps
         resources = {self._run.prepared.find_template(each).collection.rpartition("/")[2] for each in steps}
-        if self._log is None:
-            awaited = (each for each in steps if self._plan.workloads[each.workload].until)
-            step = next(awaited, steps[0])
-            self._remove_probes(step, self._send_probe(step, deque()))
-            self._wait_until_quiet(step)
-            return
 
         def has_asked() -> bool:
             self._count_writes()
@@ -97,6 +104,7 @@ class OperatorSteps:
 
     def _measure_load(self, step: Step) -> Measurement:
         operator = self._operator
+        proxy_before = self._measure_proxy()
         began = time.perf_counter()
         used = operator.measure_processor_time()
         queued = operator.measure_run_queue_time()
@@ -106,6 +114,14 @@ class OperatorSteps:
         seconds = time.perf_counter() - began
         measurement.operator_running = (operator.measure_processor_time() - used) / seconds
         measurement.operator_queued = (operator.measure_run_queue_time() - queued) / seconds
+        proxy = self._measure_proxy(proxy_before)
+        measurement.proxy_demand = (proxy.running + proxy.queued) / seconds
+        measurement.proxy_delay = proxy.delay / seconds
+        if seconds > LEAST_JUDGED_SECONDS and (evidence := measurement.blame_proxy(is_paced=step.is_paced)):
+            measurement.is_incomplete = True
+            measurement.notes.append(
+                f"the proxy was the bottleneck, so the operator may be faster: {evidence}."
+            )
         if (measurement.sample.server or 0) > BUSY * measurement.sample.seconds:
             measurement.notes.append("the cluster used a whole core, so the operator may be faster.")
         is_timed = (
@@ -142,15 +158,10 @@ class OperatorSteps:
         """Writes may be the late end of earlier work. So they fail the check only if further ones follow."""
         assert step.duration is not None
         period = f"{step.duration:g} s"
-        if self._log:
-            writes = Counter(f"{each.verb} {each.resource}" for each in self._requests if each.is_write)
-        else:
-            writes = +Counter({"changes of copies": self._changes.total()})
+        writes = Counter(f"{each.verb} {each.resource}" for each in self._requests if each.is_write)
         if not writes:
             self._is_restless = False
-            return Check(
-                "holds", f"the operator {'wrote nothing' if self._log else 'changed no copy'} for {period}"
-            )
+            return Check("holds", f"the operator wrote nothing for {period}")
         self._is_restless = self._wait_for_write(IDLE_PERIODS * step.duration)
         if not self._is_restless:
             return Check(
@@ -199,10 +210,8 @@ class OperatorSteps:
             if each.resource.partition("/")[0] == plural and (each.namespace, each.name) in copies
         }
         rewritten = len({*self._changes, *own.values()})
-        found = f"{'wrote to' if self._log else 'changed'} {rewritten:,} of {step.total:,} copies"
         others = self._count_changed([each for each in writes if each not in own])
-        if self._log:
-            found += f", and changed {others:,} other objects"
+        found = f"wrote to {rewritten:,} of {step.total:,} copies, and changed {others:,} other objects"
         if rewritten and not self._changes:
             found += ". The writes to copies changed nothing, but each costs a request"
         # A probe may cause a write to one object that all copies share.
@@ -278,10 +287,8 @@ class OperatorSteps:
         return self._wait_until(lambda: self._count_writes() > before, seconds)
 
     def _count_writes(self) -> int:
-        """Reads the new requests. The result grows with each write that is visible."""
-        if self._log is None:
-            return self._changes.total()
-        requests = self._log.read_new_requests()
+        """Reads the new requests. The result grows with each write."""
+        requests = self._operator.log.read_new_requests()
         self._requests += requests
         self._writes += sum(each.is_write for each in requests)
         return self._writes

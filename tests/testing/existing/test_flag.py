@@ -1,5 +1,6 @@
 """``pytest --kube-kubeconfig``. Most tests run on a cluster of this project and on Kubernetes itself."""
 
+import base64
 import json
 import os
 import re
@@ -9,6 +10,9 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
 
 from kube.testing import BlockingClient, KubeServer
 from tests.e2e.harness import REPOSITORY, find_helm, first_kubectl, said, wait_until
@@ -26,11 +30,25 @@ from tests.testing.existing.project import (
 
 pytestmark = pytest.mark.long
 CONTAINERS = {"containers": [{"name": "main", "image": "web"}]}
+
+
+def create_signing_request():
+    builder = x509.CertificateSigningRequestBuilder(x509.Name.from_rfc4514_string("CN=old"))
+    request = builder.sign(ec.generate_private_key(ec.SECP256R1()), hashes.SHA256())
+    return base64.b64encode(request.public_bytes(serialization.Encoding.PEM)).decode()
+
+
 OLD = (
     build("Namespace", "old"),
     build("ConfigMap", "old", data={"kept": "1", "changed": "1"}),
     build("Pod", "bare", metadata={"labels": {"app": "bare"}}, spec=CONTAINERS),
     build_workload("Deployment", "old"),
+    build(
+        "CertificateSigningRequest",
+        "old",
+        "certificates.k8s.io/v1",
+        spec={"request": create_signing_request(), "signerName": "example.com/a", "usages": ["client auth"]},
+    ),
     build(
         "PersistentVolume",
         "old",
@@ -282,6 +300,10 @@ def test_a_test_that_would_destroy_an_older_object_is_skipped(cluster, tmp_path)
             client.delete(client.wait_for("pods", label_selector="app=web")[0])
         def test_relabel(client): client.patch("pod/bare", {"metadata": {"labels": {"app": "old"}}})
         def test_deadline(client): client.patch("pod/bare", {"spec": {"activeDeadlineSeconds": 1}})
+        def test_bind_pod(client): client.bind("bare", "node")
+        def test_approve(client):
+            approved = {"status": {"conditions": [{"type": "Approved", "status": "True"}]}}
+            client.patch("csr/old", approved, subresource="approval")
         def test_freeze(client): client.patch("configmap/old", {"immutable": True})
         def test_dry_run(client): client.delete("configmap/old", dry_run=True)
         def test_finally(client):
@@ -312,6 +334,8 @@ def test_a_test_that_would_destroy_an_older_object_is_skipped(cluster, tmp_path)
         "test_own_pods": "PASSED",
         "test_relabel": "it changes the labels, and so possibly the owner, of pods/bare in default",
         "test_deadline": "it changes the spec of pods/bare in default",
+        "test_bind_pod": "it binds pods/bare in default",
+        "test_approve": "it approves or denies certificatesigningrequests.certificates.k8s.io/old",
         "test_freeze": "it freezes configmaps/old in default",
         "test_dry_run": "PASSED",
         "test_finally": "FAILED",
@@ -385,6 +409,69 @@ def test_an_interrupted_run_leaves_nothing(cluster, tmp_path, name):
         cluster.client.get("secret/a")
         os.killpg(process.pid, getattr(signal, name))
         process.communicate()  # the cleanup holds the pipe until it is done
+
+
+def test_the_request_log_and_settled_give_what_they_give_on_a_cluster_of_the_tests_own(cluster, tmp_path):
+    source = """
+        import threading
+
+        RULES = [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]
+
+        @pytest.mark.kube_cluster(manifests=build("Secret", "given"))
+        def test_it(kube_server):
+            log, client = kube_server.requests, kube_server.client
+            assert type(log) is kube.testing.RequestLog
+            seen = [list(log.writes())]
+            with BlockingClient.from_kubeconfig() as operator:
+                for value in "112":
+                    operator.apply(build("ConfigMap", "a", data={"key": value}))
+                operator.create(build("Role", "a", "rbac.authorization.k8s.io/v1", rules=RULES))
+                with pytest.raises(kube.ApiError):
+                    operator.create(build("ConfigMap", "a"))
+                operator.delete("configmap/missing", missing_ok=True)
+                operator.delete_collection("configmaps", namespace="default", field_selector="metadata.name=a")
+            with pytest.raises(kube.ApiError):
+                client.as_user("ada").get("secret/given")
+            client.delete("secret/given")
+            kube_server.settled("100ms")
+            assert all(each.user for each in log)
+            seen += [(each.agent, each.action, each.status, each.changed) for each in log.writes()]
+            seen += [log.select(user="ada"), log.role()]
+            with open(os.environ["SEEN"], "w") as file:
+                print(*seen, sep="\\n", file=file)
+
+            stop = threading.Event()
+            def write():
+                while not stop.is_set():
+                    client.apply(build("ConfigMap", "restless"))
+            (thread := threading.Thread(target=write)).start()
+            try:
+                with pytest.raises(TimeoutError, match="patch configmaps default/restless"):
+                    kube_server.settled(3, timeout=3)
+            finally:
+                stop.set()
+                thread.join()
+    """
+    for name, arguments in (("own", []), ("other", [cluster.flag])):
+        output = run_pytest(tmp_path, source, *arguments, SEEN=name)
+        assert read_outcomes(output) == {"test_it": "PASSED"}, output
+    assert (tmp_path / "other").read_text() == (tmp_path / "own").read_text()
+
+
+@pytest.mark.parametrize("existing", ["kube-actors"], indirect=True)
+@pytest.mark.parametrize(("chosen", "status"), [("skipped or plain", 1), ("skipped or passes", 0)])
+def test_a_run_fails_if_all_tests_for_the_cluster_were_skipped(cluster, tmp_path, chosen, status):
+    source = """
+        def test_skipped(kube_server): kube_server.advance(1)
+        def test_passes(kube_server): pass
+        def test_plain(): pass
+    """
+    with start_pytest(tmp_path, source, cluster.flag, "-k", chosen) as process:
+        output = process.communicate()[0]
+    assert (process.returncode, "all tests for the cluster were skipped" in output) == (
+        status,
+        bool(status),
+    ), output
 
 
 def test_only_the_flag_on_the_command_line_and_the_label_open_a_cluster(tmp_path):
