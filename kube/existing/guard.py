@@ -13,6 +13,7 @@ from kube.existing.objects import Inventory, Item
 from kube.existing.recorder import Recorder
 from kube.existing.upstream import FIELD_MANAGER, Upstream
 
+_LAST_ATTEMPT_SECONDS: Final = 10.0
 _BY_PRODUCTS: Final = ("events", "ipaddresses.networking.k8s.io")
 
 
@@ -33,7 +34,7 @@ class Guard:
 
     async def begin(self, labels: Mapping[str, str]) -> None:
         """Calls can be nested, for a session and its tests. See ``Journal.labels``. Raises ApiError."""
-        await self._resume_cleanups(cleanup.OUTAGE_SECONDS)
+        await self._resume_cleanups(0.0, cleanup.OUTAGE_SECONDS)
         now = await take_inventory(self._upstream)
         for journal in self._recorder.journals:
             journal.select_own(now)  # a test may delete the pods of a session's Deployment
@@ -63,14 +64,14 @@ class Guard:
                 Cleanup(self._upstream, self._recorder.journals[-1], self._recorder, self._clock)
             )
             self._recorder.journals.pop()
-        failures = await self._resume_cleanups(cleanup.TIMEOUT_SECONDS)
+        failures = await self._resume_cleanups(_LAST_ATTEMPT_SECONDS, cleanup.TIMEOUT_SECONDS)
         return self._late_failures + failures
 
-    async def _resume_cleanups(self, outage_seconds: float) -> list[str]:
+    async def _resume_cleanups(self, seconds: float, outage_seconds: float) -> list[str]:
         failures = []
         for work in tuple(self._unfinished):
             # Another three minutes for a stuck finalizer would hold up each later test.
-            found = await work.run(cleanup.TIMEOUT_SECONDS if work.now is None else 0.0, outage_seconds)
+            found = await work.run(cleanup.TIMEOUT_SECONDS if work.now is None else seconds, outage_seconds)
             if work.is_done:
                 self._unfinished.remove(work)
                 self._late_failures += found

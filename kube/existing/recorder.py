@@ -199,10 +199,8 @@ class Recorder:
 
     async def _delete_collection(self, write: ClientWrite) -> Outcome:
         selectors = {"labelSelector": write.info.label_selector, "fieldSelector": write.info.field_selector}
-        found = (
-            await self._upstream.request("GET", write.endpoint.build_path(write.namespace), query=selectors)
-            or {}
-        )
+        path = write.endpoint.build_path(write.namespace)
+        found = await self._upstream.request("GET", path, query=selectors) or {}
         items = [Item(write.endpoint, each) for each in found.get("items") or ()]
         return await self._delete(write.for_list(Item(write.endpoint, found).version), items)
 
@@ -210,10 +208,8 @@ class Recorder:
         for each in items:
             if self._is_older(each) or not each.is_terminating:
                 await self._refuse_unless_own(each, f"it deletes {each}")
-        if (
-            write.info.resource in _ORPHANING_BY_DEFAULT
-            or "orphan" in f"{write.body}{write.http.target}".lower()
-        ):
+        may_orphan = "orphan" in f"{write.body}{write.http.target}".lower()
+        if may_orphan or write.info.resource in _ORPHANING_BY_DEFAULT:
             await self._find_own_objects()  # afterwards, nothing shows whose the dependents were
         response = await self._send(write)
         return Outcome(response, response.status < 300 and not all(each.is_terminating for each in items))
@@ -289,9 +285,8 @@ class Recorder:
             raise
         new = _read_item(write.endpoint, response)
         if response.status < 300:
-            change.confirm(
-                entry, new.tree if new.tree.get("kind") == old.tree.get("kind") else predicted.tree
-            )
+            is_whole = new.tree.get("kind") == old.tree.get("kind")  # not a Scale, or only the metadata
+            change.confirm(entry, new.tree if is_whole else predicted.tree)
         elif (late := _find_lateness(response)) is None:
             change.writes.remove(entry)
         else:

@@ -66,15 +66,16 @@ def find_stage(item: Item) -> Stage:
 def choose_deletions(own: list[Item], replacements: Collection[str] = ()) -> list[Item]:
     """Returns those of the test's objects that may be deleted now. Who has created them does not matter.
 
-    ``replacements`` has the UIDs of objects that come back for as long as their cause exists. They are deleted too,
-    but the next stage does not wait for them.
+    ``replacements`` has the UIDs of objects that come back for as long as their cause exists. The next stage may hold
+    that cause, so it is deleted together with a new one. Once that one is terminating, it is waited for again.
     """
     stages = {each.uid: find_stage(each) for each in own}
-    last = min((stage for uid, stage in stages.items() if uid not in replacements), default=Stage.REST)
+    awaited = (each for each in own if each.is_terminating or each.uid not in replacements)
+    last = min((stages[each.uid] for each in awaited), default=Stage.REST)
     if last is Stage.REST:
         return own
     by_uid = {each.uid: each for each in own}
-    chosen = {}
+    chosen: dict[str, Item] = {}
     for each in own:
         if stages[each.uid] <= last:
             chosen |= _find_roots(each, by_uid)
@@ -108,7 +109,8 @@ def has_controller_manager(inventory: Inventory) -> bool:
     """An API server alone, as envtest runs it, gives no namespace its ServiceAccount or the CA's ConfigMap."""
     signs = {("serviceaccounts", "default"), ("configmaps", "kube-root-ca.crt")}
     return "" in inventory.unread_groups or any(
-        (each.resource, each.name) in signs for each in inventory.items.values()
+        (each.resource, each.name) in signs and each.namespace == "kube-system"
+        for each in inventory.items.values()
     )
 
 

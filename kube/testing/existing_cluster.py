@@ -95,6 +95,7 @@ class ExistingServer(KubeServer):
                 skip("its marker describes the nodes")
             if count < wanted or (count and not wanted):
                 skip(f"it asks for {wanted} nodes, and {count} are ready for pods")
+        self.requests.clear()  # the checks above are no part of the test
         if settings.get("manifests") is not None:
             client = self._async_client
             self._thread.call(apply_to_new_store, client, settings["manifests"])
@@ -160,7 +161,6 @@ class ExistingCluster:
     def connect(self, settings: Mapping[str, Any]) -> Iterator[KubeServer]:
         with ExistingServer(self.guard) as server:
             server.prepare(settings)
-            server.requests.clear()  # a cluster of the test's own applies the manifests before it logs
             yield server
 
     def skip_unless_supported(self, settings: Mapping[str, Any]) -> None:

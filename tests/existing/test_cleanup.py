@@ -90,6 +90,31 @@ async def test_a_stuck_operator_keeps_its_finalizer_and_secret_and_a_later_clean
 
 
 @on_virtual_time
+async def test_a_database_that_the_cluster_creates_again_is_finalized_again():
+    async with open_world() as world:
+        operator = DatabaseOperator(world)
+        await world.guard.begin({})
+        await world.proxied("POST", NAMESPACES, build("Namespace", "new"))
+        await create_database(world, "new", send=world.direct)
+        replacements = []
+
+        async def replace_once(request, deliver):
+            if request.path == "/apis" and not replacements:
+                body = build("Database", "db", {"finalizers": ["example.com/drop"]})
+                replacements.extend(
+                    filter(None, [await world.direct("POST", locate("databases", "new"), body)])
+                )
+                if replacements:
+                    await world.direct("POST", locate("databases", "new"), build("Database", "cause"))
+            return await deliver()
+
+        world.disturb = replace_once
+        assert await world.guard.end() == ([], [])
+        assert replacements
+        assert not operator.outside
+
+
+@on_virtual_time
 async def test_a_failed_list_does_not_let_the_secret_go_before_the_database():
     async with open_world() as world:
         operator = DatabaseOperator(world)

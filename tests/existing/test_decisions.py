@@ -212,6 +212,7 @@ ORDERS = {
         [build_item("namespaces", "new", "", HELD), SECRET, build_item("deployments.apps", "operator", "a")],
         {"new", "secret"},
     ),
+    "a terminating replacement": ([SECRET, build_item(DATABASES, "again", "new", HELD | GOING)], {"again"}),
     "a replacement": ([SECRET, build_item(DATABASES, "again", "new", HELD)], {"secret", "again"}),
 }
 
@@ -252,7 +253,7 @@ def test_a_finalizer_is_removed_only_if_the_test_has_written_it(name, managers, 
     assert removal.find_finalizer_timeout(name, item, journal, **options) == seconds
 
 
-ACCOUNT = build_item("serviceaccounts", "default", "default")
+ACCOUNT = build_item("serviceaccounts", "default", "kube-system")
 BROKEN = "NamespaceDeletionDiscoveryFailure"
 NAMESPACES = {
     "the controller has not begun": (None, 60, [ACCOUNT], "", "", None),

@@ -300,7 +300,7 @@ def test_a_test_that_would_destroy_an_older_object_is_skipped(cluster, tmp_path)
             client.delete(client.wait_for("pods", label_selector="app=web")[0])
         def test_relabel(client): client.patch("pod/bare", {"metadata": {"labels": {"app": "old"}}})
         def test_deadline(client): client.patch("pod/bare", {"spec": {"activeDeadlineSeconds": 1}})
-        def test_bind_pod(client): client.bind("bare", "node")
+        def test_bind_pod(client): client.create(build("Binding", "bare", target={"name": "node"}))
         def test_approve(client):
             approved = {"status": {"conditions": [{"type": "Approved", "status": "True"}]}}
             client.patch("csr/old", approved, subresource="approval")
