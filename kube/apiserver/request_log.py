@@ -58,11 +58,15 @@ class LoggedRequest(Struct, frozen=True, kw_only=True, gc=False, rename="camel")
         return f"<{self.user} ({self.agent}): {self.action}: {self.status}{', changed' * self.changed}>"
 
 
+def _do_nothing(_: RequestLog) -> None:
+    pass
+
+
 class RequestLog:
     """The last 10,000 requests, in response order. It is safe to read from other threads."""
 
-    def __init__(self, catch_up: Callable[[RequestLog], None] = lambda _: None) -> None:
-        # If another process serves the requests, this adds its new ones before each read.
+    def __init__(self, catch_up: Callable[[RequestLog], None] = _do_nothing) -> None:
+        """If another process serves the requests, ``catch_up`` adds its new ones before each read."""
         self._catch_up = catch_up
         self._dropped = 0
         self._requests: deque[LoggedRequest] = deque(maxlen=MAX_LOG_ENTRIES)
@@ -80,6 +84,11 @@ class RequestLog:
         """The number of older requests that have been dropped from the log."""
         self._catch_up(self)
         return self._dropped
+
+    def __getstate__(self) -> dict[str, Any]:
+        """A copy keeps the requests so far, and gets no new ones."""
+        self._catch_up(self)
+        return vars(self) | {"_catch_up": _do_nothing}
 
     def __iter__(self) -> Iterator[LoggedRequest]:
         self._catch_up(self)

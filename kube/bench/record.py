@@ -28,6 +28,10 @@ class RunRecord:
     invalid: str = ""
     """Why the run is invalid."""
 
+    def invalidate(self, cause: str) -> None:
+        """Puts a cause before what is known to have gone wrong."""
+        self.invalid = f"{cause}. {self.invalid}" if self.invalid else cause
+
     @property
     def has_ready_pods(self) -> bool:
         return any(each.times.get(rows.POD_TIMES[-1]) for each in self.measurements)

@@ -257,7 +257,9 @@ def _borrow_cluster(report: Report, plan: Plan, options: RunOptions) -> RunOnce:
         with _keeping_invalid_run(record), ExitStack() as stack:
             operator = None
             if plan.command:
-                proxy = stack.enter_context(open_proxy(path, context, target, record))
+                proxy = stack.enter_context(
+                    open_proxy(path, context, target, record.notes, record.invalidate)
+                )
                 config = proxy.build_kubeconfig(target.namespace)
                 operator = stack.enter_context(open_operator(plan.command, config, report, proxy))
             cleanup = stack.enter_context(RunCleanup(target, report.progress, kubectl))

@@ -34,7 +34,7 @@ class _Edit(NamedTuple):
 
 
 @dataclass(eq=False)
-class Write:
+class JournaledWrite:
     before: Tree
     after: Tree
     """What a dry run has predicted, until the response arrives."""
@@ -52,9 +52,9 @@ class Change:
     original: Item
     managers: set[str] = field(default_factory=set)
     """The field managers of the writes."""
-    writes: list[Write] = field(default_factory=list)
+    writes: list[JournaledWrite] = field(default_factory=list)
 
-    def confirm(self, write: Write, stored: Tree) -> None:
+    def confirm(self, write: JournaledWrite, stored: Tree) -> None:
         write.after = stored
         write.is_certain = True
         if len(self.writes) > 1 and self.writes[-1] is write:

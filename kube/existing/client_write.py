@@ -124,9 +124,12 @@ class ClientWrite:
 
     def for_list(self, version: str) -> Self:
         """Returns a deletion of a collection that leaves out the objects which are newer than the list."""
-        if not version or "resourceVersion" in self.http.query:
+        is_malformed = self.data and not isinstance(self.body, dict)
+        if not version or is_malformed or "resourceVersion" in self.http.query:
             return self
-        return self._with_query(f"resourceVersion={version}&resourceVersionMatch=Exact")
+        # Without a body, Kubernetes would also take the version for a precondition of each object.
+        write = self._with_body(self._read_delete_options())
+        return write._with_query(f"resourceVersion={version}&resourceVersionMatch=Exact")  # noqa: SLF001  # the same class
 
     def _read_delete_options(self) -> Tree:
         if not self.is_deletion:

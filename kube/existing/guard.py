@@ -17,13 +17,13 @@ _LAST_ATTEMPT_SECONDS: Final = 10.0
 _BY_PRODUCTS: Final = ("events", "ipaddresses.networking.k8s.io")
 
 
-class Findings(NamedTuple):
+class CleanupReport(NamedTuple):
     failures: list[str]
     """What is not undone. Each sentence names its object."""
     notes: list[str]
 
 
-class Guard:
+class ClusterGuard:
     def __init__(self, upstream: Upstream, recorder: Recorder, clock: Clock) -> None:
         self._upstream = upstream
         self._recorder = recorder
@@ -43,7 +43,7 @@ class Guard:
             journal.share_clients(self._recorder.journals[-1])
         self._recorder.journals.append(journal)
 
-    async def end(self, *, notes_strangers: bool = True) -> Findings:
+    async def end(self, *, notes_strangers: bool = True) -> CleanupReport:
         """Cleans up after the last ``begin``. What is left is tried again by the next one, and by ``finish``."""
         journals = self._recorder.journals
         oldest = journals[0].before
@@ -53,8 +53,10 @@ class Guard:
         if not work.is_done:
             self._unfinished.append(work)
         if work.now is None or not notes_strangers:
-            return Findings(failures, work.notes)
-        return Findings(failures, work.notes + self._describe_differences(work.journal, oldest, work.now))
+            return CleanupReport(failures, work.notes)
+        return CleanupReport(
+            failures, work.notes + self._describe_differences(work.journal, oldest, work.now)
+        )
 
     async def finish(self) -> list[str]:
         """Returns what stays in the cluster. It waits longer for an outage to end, because no other attempt follows."""

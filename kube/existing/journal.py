@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from kube.existing.changes import Change, Write
+from kube.existing.changes import Change, JournaledWrite
 from kube.existing.creations import Creation
 from kube.existing.hazards import is_claim_of
 from kube.existing.objects import CONTAINERS, CRDS, Inventory, Item
@@ -53,7 +53,7 @@ class Journal:
         self.created.add(item.uid)
         self.own[item.uid] = item
 
-    def record_change(self, old: Item, write: Write, manager: str) -> Change:
+    def record_change(self, old: Item, write: JournaledWrite, manager: str) -> Change:
         change = self.changes.setdefault(old.uid, Change(old))
         change.managers.add(manager)
         change.writes.append(write)

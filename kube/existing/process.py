@@ -28,7 +28,7 @@ from kube.base.unpatched import asyncio
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.reloading import follow_credentials
-from kube.existing.guard import Findings, Guard
+from kube.existing.guard import CleanupReport, ClusterGuard
 from kube.existing.handle import Addresses
 from kube.existing.proxy import Proxy
 from kube.existing.recorder import Recorder
@@ -54,7 +54,7 @@ class Commands:
         stack.push_async_callback(self._cluster.aclose)
         stack.push_async_callback(tasks.aclose)
         self._recorder = Recorder(self._cluster, tasks, self._clock)
-        self._guard = Guard(self._cluster, self._recorder, self._clock)
+        self._guard = ClusterGuard(self._cluster, self._recorder, self._clock)
         stack.push_async_callback(self._finish)
         self._folder = stack.enter_context(private_temporary_directory())
         log = stack.enter_context((self._folder / "requests").open("ab", buffering=0))
@@ -94,7 +94,7 @@ class Commands:
         await self._guard.begin(labels)
         self._recorder.refusals.clear()
 
-    async def end(self, notes_strangers: bool) -> Findings:
+    async def end(self, notes_strangers: bool) -> CleanupReport:
         return await self._guard.end(notes_strangers=notes_strangers)
 
     async def read_delay(self) -> float:

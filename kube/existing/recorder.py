@@ -20,7 +20,7 @@ from kube.base.unpatched import asyncio
 from kube.client.errors import ConnectionFailedError
 from kube.existing import hazards
 from kube.existing.bodies import build_error_response, decode_object
-from kube.existing.changes import Write
+from kube.existing.changes import JournaledWrite
 from kube.existing.client_write import ClientWrite
 from kube.existing.creations import Creation
 from kube.existing.handle import REFUSAL
@@ -38,7 +38,7 @@ _PODS: Final = ServedResource("", "v1", "pods")
 _CRDS: Final = ServedResource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
 
 
-class Outcome(NamedTuple):
+class WriteOutcome(NamedTuple):
     response: HttpResponse
     changed: bool = False
     """Whether the write has changed a stored object."""
@@ -59,16 +59,16 @@ class Recorder:
         self._tasks = tasks
         self._clock = clock
         self._retries = RetryQueue()
-        self._writes: set[asyncio.Task[Outcome | ApiError]] = set()
+        self._writes: set[asyncio.Task[WriteOutcome | ApiError]] = set()
 
-    async def write(self, request: HttpRequest, info: RequestInfo) -> Outcome:
+    async def write(self, request: HttpRequest, info: RequestInfo) -> WriteOutcome:
         """Raises ApiError."""
         data = await request.body()
         if not self.journals:
             raise ApiError(405, "MethodNotAllowed", "no test is running, so nothing would undo this write")
         write = ClientWrite.decode(request, info, data, tuple(self.journals), self._clock.monotonic())
 
-        async def finish() -> Outcome | ApiError:
+        async def finish() -> WriteOutcome | ApiError:
             try:
                 return await self._dispatch(write)
             except ApiError as error:
@@ -128,10 +128,10 @@ class Recorder:
         trees = [found] if sent.name else found.get("items") or ()
         return [Item(sent.endpoint, each) for each in trees]
 
-    async def _dispatch(self, write: ClientWrite) -> Outcome:
+    async def _dispatch(self, write: ClientWrite) -> WriteOutcome:
         info = write.info
         if write.is_dry_run:
-            return Outcome(await self._send(write))
+            return WriteOutcome(await self._send(write))
         await self.resolve_creations(write.journal)  # the sooner, the fewer changes hide whose an object is
         write.journal.managers.add(write.manager)
         if info.verb == "deletecollection":
@@ -158,20 +158,20 @@ class Recorder:
                 old = current
         return outcome
 
-    async def _write_to(self, write: ClientWrite, old: Item | None, subresource: str) -> Outcome:
+    async def _write_to(self, write: ClientWrite, old: Item | None, subresource: str) -> WriteOutcome:
         if old is None:
             if write.may_create:
                 return await self._create(write, [])
-            return Outcome(await self._fetch_not_found(write))
+            return WriteOutcome(await self._fetch_not_found(write))
         if write.is_deletion:
             return await self._delete(write.for_uid(old), [old])
         if hazard := hazards.find_hazard_of_subresource(subresource, old):
             await self._refuse_unless_own(old, hazard)
             response = await self._send(write.for_uid(old))
-            return Outcome(response, response.status < 300)
+            return WriteOutcome(response, response.status < 300)
         if write.info.verb in ("update", "patch"):
             return await self._update(write.for_version(old), old)
-        return Outcome(await self._send(write))  # a token
+        return WriteOutcome(await self._send(write))  # a token
 
     async def _fetch_not_found(self, write: ClientWrite) -> HttpResponse:
         """Returns the server's own error. The write itself could hit an object that someone else has just created."""
@@ -197,14 +197,14 @@ class Recorder:
         found = await self._list_namesakes(sent) if sent.name else []
         return found[0] if found else None
 
-    async def _delete_collection(self, write: ClientWrite) -> Outcome:
+    async def _delete_collection(self, write: ClientWrite) -> WriteOutcome:
         selectors = {"labelSelector": write.info.label_selector, "fieldSelector": write.info.field_selector}
         path = write.endpoint.build_path(write.namespace)
         found = await self._upstream.request("GET", path, query=selectors) or {}
         items = [Item(write.endpoint, each) for each in found.get("items") or ()]
         return await self._delete(write.for_list(Item(write.endpoint, found).version), items)
 
-    async def _delete(self, write: ClientWrite, items: list[Item]) -> Outcome:
+    async def _delete(self, write: ClientWrite, items: list[Item]) -> WriteOutcome:
         for each in items:
             if self._is_older(each) or not each.is_terminating:
                 await self._refuse_unless_own(each, f"it deletes {each}")
@@ -212,15 +212,17 @@ class Recorder:
         if may_orphan or write.info.resource in _ORPHANING_BY_DEFAULT:
             await self._find_own_objects()  # afterwards, nothing shows whose the dependents were
         response = await self._send(write)
-        return Outcome(response, response.status < 300 and not all(each.is_terminating for each in items))
+        return WriteOutcome(
+            response, response.status < 300 and not all(each.is_terminating for each in items)
+        )
 
-    async def _create(self, write: ClientWrite, namesakes: list[Item]) -> Outcome:
+    async def _create(self, write: ClientWrite, namesakes: list[Item]) -> WriteOutcome:
         journal, sent = write.journal, write.sent
         before = write.journals[0].before
         if unattached := hazards.list_unattached_objects(sent.resource, write.info.namespace, before):
             response = await self._send(write.as_dry_run())
             if response.status >= 300:
-                return Outcome(response)
+                return WriteOutcome(response)
             new = _read_item(write.endpoint, response)
             for each in unattached:
                 if hazards.would_take_over(new, each):
@@ -245,7 +247,7 @@ class Recorder:
                 f"{new} is not restored: someone else created it just before the test's write"
             )
         self._close_creation(journal, creation, late)
-        return Outcome(response, is_stored)
+        return WriteOutcome(response, is_stored)
 
     def _close_creation(self, journal: Journal, creation: Creation, late: float | None) -> None:
         if late is not None:
@@ -253,7 +255,7 @@ class Recorder:
         elif creation in journal.creations:
             journal.creations.remove(creation)
 
-    async def _update(self, write: ClientWrite, old: Item) -> Outcome:
+    async def _update(self, write: ClientWrite, old: Item) -> WriteOutcome:
         journal = write.journal
         journal.record_finalizers(write.body, old)
         is_created = any(old.uid in each.created for each in self.journals)
@@ -265,15 +267,15 @@ class Recorder:
             journal.record_creation(_read_item(write.endpoint, response))
         return _compare_versions(old, response)
 
-    async def _change(self, write: ClientWrite, old: Item) -> Outcome:
+    async def _change(self, write: ClientWrite, old: Item) -> WriteOutcome:
         """Updates an object that may be someone else's."""
         response = await self._send(write.as_dry_run())
         if response.status >= 300:
-            return Outcome(response)
+            return WriteOutcome(response)
         predicted = await self._read_result(old, response)
         if hazard := hazards.find_hazard_of_change(old, predicted):
             await self._refuse_unless_own(old, hazard)
-        entry = Write(old.tree, predicted.tree, of_status=write.info.subresource == "status")
+        entry = JournaledWrite(old.tree, predicted.tree, of_status=write.info.subresource == "status")
         change = write.journal.record_change(old, entry, write.manager)
         self.write_count += 1
         try:
@@ -356,8 +358,8 @@ class Recorder:
         return ApiError(405, "MethodNotAllowed", f"{REFUSAL}: {what}, {why}")
 
 
-def _compare_versions(old: Item, response: HttpResponse) -> Outcome:
-    return Outcome(
+def _compare_versions(old: Item, response: HttpResponse) -> WriteOutcome:
+    return WriteOutcome(
         response, response.status < 300 and _read_item(old.endpoint, response).version != old.version
     )
 

@@ -43,7 +43,7 @@ _NAMESPACE_FAILURES: Final = (
 )
 
 
-class Stage(IntEnum):
+class RemovalStage(IntEnum):
     """An operator needs its Secrets, its namespace and its own pods until it has finalized its objects."""
 
     FINALIZED_CUSTOM = auto()
@@ -54,13 +54,13 @@ class Stage(IntEnum):
     REST = auto()
 
 
-def find_stage(item: Item) -> Stage:
+def find_stage(item: Item) -> RemovalStage:
     is_finalized = not _BUILT_IN_FINALIZERS.issuperset(item.finalizers)
     if item.resource in CONTAINERS:
-        return Stage.FINALIZED_CONTAINER if is_finalized else Stage.REST
+        return RemovalStage.FINALIZED_CONTAINER if is_finalized else RemovalStage.REST
     if item.is_custom:
-        return Stage.FINALIZED_CUSTOM if is_finalized else Stage.CUSTOM
-    return Stage.FINALIZED_BUILT_IN if is_finalized else Stage.REST
+        return RemovalStage.FINALIZED_CUSTOM if is_finalized else RemovalStage.CUSTOM
+    return RemovalStage.FINALIZED_BUILT_IN if is_finalized else RemovalStage.REST
 
 
 def choose_deletions(own: list[Item], replacements: Collection[str] = ()) -> list[Item]:
@@ -71,8 +71,8 @@ def choose_deletions(own: list[Item], replacements: Collection[str] = ()) -> lis
     """
     stages = {each.uid: find_stage(each) for each in own}
     awaited = (each for each in own if each.is_terminating or each.uid not in replacements)
-    last = min((stages[each.uid] for each in awaited), default=Stage.REST)
-    if last is Stage.REST:
+    last = min((stages[each.uid] for each in awaited), default=RemovalStage.REST)
+    if last is RemovalStage.REST:
         return own
     by_uid = {each.uid: each for each in own}
     chosen: dict[str, Item] = {}

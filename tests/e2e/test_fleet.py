@@ -9,7 +9,7 @@ from kube.testing import BlockingClient, KubeServer
 from tests.e2e.harness import READY, kube, said
 from tests.platforms import needs
 from tests.real_control_plane import real_control_plane, running_kubelet
-from tests.testing.existing.project import build, build_workload
+from tests.testing.existing_cluster.project import build, build_workload
 
 pytestmark = [pytest.mark.long, needs.signals]
 KEY = "kube-actors.dev/simulated"

@@ -7,7 +7,7 @@ import pytest
 
 from kube.existing import hazards, removal
 from kube.existing.bodies import decode_body, pin_version
-from kube.existing.changes import Change, Write
+from kube.existing.changes import Change, JournaledWrite
 from kube.existing.creations import Creation
 from kube.existing.journal import Journal
 from kube.existing.objects import CRDS, Inventory
@@ -53,7 +53,7 @@ def test_a_field_gets_the_last_value_that_is_not_the_tests(edits, found, wanted,
     def wrap(value, other):
         return {"other": other} if value is None else {"field": value, "other": other}
 
-    writes = [Write(wrap(old, 0), wrap(new, 0), is_certain=not lost) for old, new, *lost in edits]
+    writes = [JournaledWrite(wrap(old, 0), wrap(new, 0), is_certain=not lost) for old, new, *lost in edits]
     change = Change(build_item("configmaps", "a"), writes=writes)
     assert change.restore(wrap(found, 1)) == (wrap(wanted, 1), ["field"] * is_kept)
 
@@ -61,7 +61,7 @@ def test_a_field_gets_the_last_value_that_is_not_the_tests(edits, found, wanted,
 def test_the_record_of_a_renewed_lease_does_not_grow():
     change = Change(build_item("leases.coordination.k8s.io", "a"))
     for number in range(100):
-        change.writes.append(write := Write({"time": number}, {}))
+        change.writes.append(write := JournaledWrite({"time": number}, {}))
         change.confirm(write, {"time": number + 1})
     assert (len(change.writes), change.restore({"time": 100})[0]) == (1, {"time": 0})
 

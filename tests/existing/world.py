@@ -15,7 +15,7 @@ from kube.apiserver.http.messages import HttpRequest, compute_piece
 from kube.base.clock import LoopClock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.client.errors import ConnectionFailedError
-from kube.existing.guard import Guard
+from kube.existing.guard import ClusterGuard
 from kube.existing.objects import Item, ServedResource
 from kube.existing.recorder import Recorder
 from kube.existing.upstream import FIELD_MANAGER
@@ -105,7 +105,7 @@ class World:
         certificate = instance.authority.issue_admin_cert(instance._clock.now()).certificate
         self._certificate = ssl.PEM_cert_to_DER_cert(certificate.decode())
         self.recorder = Recorder(self, tasks, self.clock)
-        self.guard = Guard(self, self.recorder, self.clock)
+        self.guard = ClusterGuard(self, self.recorder, self.clock)
 
     async def direct(self, method, target, body=None, *, agent="stranger", content_type=None):
         """Sends a request past the proxy. Returns the object, or None after an error."""

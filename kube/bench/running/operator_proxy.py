@@ -1,6 +1,6 @@
 """The proxy through which an operator reaches the cluster of a kubeconfig. It is the one that guards pytest's tests."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
@@ -9,7 +9,6 @@ from kube.base.process.usage import read_cpu_seconds
 from kube.bench.errors import BenchmarkError
 from kube.bench.http.target import RUN_LABEL, RunTarget
 from kube.bench.processes import read_run_queue_seconds
-from kube.bench.record import RunRecord
 from kube.bench.running.request_counts import AuditedRequest
 from kube.client.kubeconfig.kubeconfig import Kubeconfig, load
 from kube.existing.handle import GuardError, GuardProcess
@@ -58,9 +57,12 @@ class OperatorProxy:
 
 @contextmanager
 def open_proxy(
-    kubeconfig: Path, context: str, target: RunTarget, record: RunRecord
+    kubeconfig: Path, context: str, target: RunTarget, notes: list[str], invalidate: Callable[[str], None]
 ) -> Iterator[OperatorProxy]:
-    """On exit, deletes what the operator has created, and undoes its changes to others. Raises BenchmarkError."""
+    """On exit, deletes what the operator has created, and undoes its changes to others. Raises BenchmarkError.
+
+    It adds to ``notes``, and calls ``invalidate`` if the proxy has refused a write.
+    """
     try:
         with GuardProcess(kubeconfig, context) as guard:
             guard.begin({RUN_LABEL: target.run_id})
@@ -71,9 +73,9 @@ def open_proxy(
                     raise BenchmarkError(f"{error}\nBefore that, {refusal}") from None
                 raise
             if refusal := _describe_refusal(guard):
-                record.invalid = f"{refusal}. {record.invalid}" if record.invalid else refusal
-            failures, notes = guard.end(notes_strangers=False)
-            record.notes += [f"{each}." for each in notes]
+                invalidate(refusal)
+            failures, remarks = guard.end(notes_strangers=False)
+            notes += [f"{each}." for each in remarks]
             if failures:
                 raise BenchmarkError("\n".join(("the cleanup after the operator has failed:", *failures)))
     except GuardError as error:

@@ -18,7 +18,7 @@ from kube.testing import BlockingClient, KubeServer
 from tests.e2e.harness import REPOSITORY, find_helm, first_kubectl, said, wait_until
 from tests.platforms import needs
 from tests.real_control_plane import real_control_plane, running_kubelet
-from tests.testing.existing.project import (
+from tests.testing.existing_cluster.project import (
     DISPOSABLE,
     build,
     build_workload,
@@ -413,7 +413,7 @@ def test_an_interrupted_run_leaves_nothing(cluster, tmp_path, name):
 
 def test_the_request_log_and_settled_give_what_they_give_on_a_cluster_of_the_tests_own(cluster, tmp_path):
     source = """
-        import threading
+        import copy, threading
 
         RULES = [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]
 
@@ -421,7 +421,7 @@ def test_the_request_log_and_settled_give_what_they_give_on_a_cluster_of_the_tes
         def test_it(kube_server):
             log, client = kube_server.requests, kube_server.client
             assert type(log) is kube.testing.RequestLog
-            seen = [list(log.writes())]
+            seen = [len(copy.deepcopy(log).writes())]
             with BlockingClient.from_kubeconfig() as operator:
                 for value in "112":
                     operator.apply(build("ConfigMap", "a", data={"key": value}))
