@@ -26,6 +26,8 @@ class Creation:
     manager: str
     known: frozenset[str] = frozenset()
     """The UIDs of the objects with such a name that existed before the request."""
+    may_update: bool = False
+    """An apply changes the object instead, if someone else has created it just before."""
     open_until: float = math.inf
     """Until then, the server may still carry out the request."""
 
@@ -43,14 +45,16 @@ class Creation:
             for each in named
             if self.manager in each.managers or self._has_content(each) or not each.managers
         ]
-        likely = [
-            each
-            for each in possible
-            if self._has_content(each) and (self.manager in each.managers or not each.managers)
-        ]
+        likely = [each for each in possible if self._has_content(each) and self._is_first_manager(each)]
         if len(likely) == 1:
             return likely[0], []
         return None, possible
+
+    def _is_first_manager(self, item: Item) -> bool:
+        entries = item.metadata.get("managedFields") or ()
+        if self.may_update:
+            return all(each.get("manager") == self.manager or each.get("subresource") for each in entries)
+        return self.manager in item.managers or not entries
 
     def _has_name(self, item: Item) -> bool:
         if self.sent.name:

@@ -228,7 +228,7 @@ class Recorder:
                 if hazards.would_take_over(new, each):
                     raise self._refuse(f"its {new} could take over {each}", each)
         journal.record_finalizers(write.body, None)
-        creation = Creation(sent, write.manager, frozenset(each.uid for each in namesakes))
+        creation = Creation(sent, write.manager, frozenset(each.uid for each in namesakes), write.may_create)
         if sent.name or sent.metadata.get("generateName"):
             journal.creations.append(creation)
         self.write_count += 1

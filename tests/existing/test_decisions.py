@@ -101,6 +101,13 @@ def test_a_lost_creation_is_recognized_by_name_manager_and_content(objects, crea
     assert (found and found.name, [each.name for each in possible]) == (created, doubts)
 
 
+@pytest.mark.parametrize("may_update", [False, True])
+def test_a_lost_apply_may_have_changed_an_object_that_has_another_manager_too(may_update):
+    shared = build_map(**managed_by("other", "test"))
+    creation = Creation(build_item("configmaps", "x", data={"key": "1"}), "test", may_update=may_update)
+    assert creation.identify([shared]) == ((None, [shared]) if may_update else (shared, []))
+
+
 def test_two_equal_objects_with_a_generated_name_are_both_in_doubt():
     creation = Creation(build_item("configmaps", "", metadata={"generateName": "x-"}), "test")
     objects = [build_map(name, generateName="x-") for name in ("x-1", "x-2")]

@@ -174,9 +174,10 @@ async def test_the_tests_objects_go_and_all_others_are_as_their_owners_left_them
             if metadata["namespace"] == "kube-system" or metadata["name"] == "kube-root-ca.crt":
                 continue
             name = f"configmaps/{metadata['name']} in {metadata['namespace']} "
-            if any(doubt.startswith(name) and "just before" in doubt for doubt in doubts):
-                writers.expected.pop(metadata["uid"], None)
-            elif metadata["uid"] in writers.expected or not any(doubt.startswith(name) for doubt in doubts):
+            is_named = any(doubt.startswith(name) for doubt in doubts)
+            if is_named and "applier-" in str(metadata.get("managedFields")):
+                writers.expected.pop(metadata["uid"], None)  # an apply has met the stranger's new object
+            elif metadata["uid"] in writers.expected or not is_named:
                 found[metadata["uid"]] = each.get("data", {}) | metadata.get("labels", {})
         assert found == writers.expected, failures
         assert not operator.task.done()
