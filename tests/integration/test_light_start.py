@@ -86,9 +86,10 @@ RESOLVING = """
 import sys, types
 from kube.base.on_demand import import_packages
 
+sys.modules["kube.cri.programs.hook.startup"] = None  # it is a script for pods
 import_packages(tuple(sys.argv[1:]))
 for name, module in list(sys.modules.items()):
-    if name.startswith("kube"):
+    if name.startswith("kube") and module is not None:
         for attribute, value in list(vars(module).items()):
             if isinstance(value, types.LazyImportType):
                 getattr(module, attribute)
