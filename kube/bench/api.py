@@ -17,6 +17,7 @@ from kube.base.durations import Span
 from kube.bench.errors import BenchmarkError
 from kube.bench.lifeline import start_child
 lazy from kube.base.arguments import require_lists
+lazy from kube.base.process.interpreter import can_start_python
 
 
 class BenchmarkRow(Struct, frozen=True):
@@ -109,6 +110,8 @@ def run_benchmark(
 
 
 def _run_command(arguments: list[str]) -> bytes:
+    if not can_start_python():
+        raise BenchmarkError("a benchmark needs a Python installation, which a packaged application lacks")
     with start_child(
         [sys.executable, "-P", "-m", "kube.cli.main", "bench", "run", *arguments],
         stdin=subprocess.DEVNULL,

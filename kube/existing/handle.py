@@ -2,7 +2,6 @@
 
 import json
 import subprocess
-import sys
 import threading
 from collections.abc import Mapping
 from contextlib import suppress
@@ -12,6 +11,7 @@ from typing import Any, Final, NamedTuple, Self
 from kube.apiserver.request_log import RequestLog
 from kube.base.durations import Span, parse_positive_duration
 from kube.base.process.forks import close_in_forks
+from kube.base.process.interpreter import require_python
 from kube.existing.request_file import RequestReader
 
 REFUSAL: Final = "the guard of this cluster refuses this request"
@@ -49,7 +49,7 @@ class GuardProcess:
     def __enter__(self) -> Self:
         # Neither Ctrl-C nor a signal for the parent's process group may end the cleanup.
         self._process = subprocess.Popen(  # noqa: S603  # runs this package
-            [sys.executable, "-P", "-m", "kube.existing.process", *self._arguments],
+            [require_python(), "-P", "-m", "kube.existing.process", *self._arguments],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             start_new_session=True,

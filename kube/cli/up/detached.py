@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import click
 
+from kube.base.process.interpreter import can_start_python
 from kube.cli.up.announcement import print_ready_message
 from kube.cluster.names import Facts, NamedCluster
 
@@ -27,6 +28,8 @@ else:
 
 def start_detached(path: Path | None, *, as_json: bool, reads_stdin: bool = False) -> None:
     """Return when the cluster is ready. If it fails, print its messages and exit with its exit code."""
+    if not can_start_python():
+        raise CommandError("--detach needs a Python installation, which a packaged application lacks")
     arguments = [FLAG if each == "--detach" else each for each in sys.orig_argv[1:]]
     cluster, facts = launch_detached_cluster([sys.executable, *arguments], reads_stdin=reads_stdin)
     print_ready_message(facts, path or cluster.kubeconfig, as_json=as_json, detached=True)
