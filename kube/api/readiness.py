@@ -13,6 +13,7 @@ from kube.apimachinery import jsonpath, serializer
 
 HEALTH_CONDITIONS: Final = ("Ready", "Available", "Established")
 """The condition types that are True on a healthy object."""
+_FAILED_STATES: Final = ("degraded", "error", "failed", "failure")
 ROLLOUT_KINDS: Final = ("DaemonSet", "Deployment", "ReplicaSet", "ReplicationController", "StatefulSet")
 _READY_STATES: Final = frozendict(
     {
@@ -139,6 +140,8 @@ def needs_attention(obj: Any, *, is_custom: bool) -> bool:
     if _get(obj, "metadata", "deletionTimestamp"):
         return True
     if is_custom:
+        if any(str(_get(obj, "status", key)).lower() in _FAILED_STATES for key in ("phase", "state")):
+            return True
         return not all(
             _has_state(name, "True", obj) for name in iter_state_names(obj) if name in HEALTH_CONDITIONS
         )

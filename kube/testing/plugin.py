@@ -3,7 +3,7 @@ their marker and snapshot support, and an extra section in the report of a faile
 imported only when a fixture is first used.
 """
 
-from collections.abc import AsyncIterator, Callable, Generator, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Iterator
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, nullcontext, suppress
 from functools import partial
 from importlib.util import find_spec
@@ -16,8 +16,9 @@ import pytest
 from kube.base.extras import build_pip_install_command
 from kube.base.recent_output import RECORDERS, RecentOutput
 from kube.base.unpatched import asyncio
+from kube.testing.failures import ObservedCluster, list_requests, name_folder
 from kube.testing.imports import list_loaded_names
-from kube.testing.markers import MARKER_USED_STASH_KEY, merge_markers, uses_cluster
+from kube.testing.markers import CLUSTER_MARKERS, MARKER_USED_STASH_KEY, merge_markers, uses_cluster
 from kube.testing.redirect import blocking_clients, redirecting_clients
 from kube.testing.requirements import Requirements, follow_marker_rules
 lazy from kube.client.kubeconfig import kubeconfig
@@ -27,12 +28,9 @@ lazy from kube.testing.existing_cluster import ExistingCluster
 lazy from kube.testing.prepare import Prepare
 lazy from kube.testing.thread import KubeServer
 lazy from kube.testing.watchdog import DeadlockWatchdog
-lazy from kube.why.report import describe_unready_objects
 
-_FAILURE_REPORTS_STASH_KEY: Final = pytest.StashKey[dict[str, Callable[[], str]]]()
-"""The pytest stash key of a dict that maps each active fixture's name to a function that describes the
-fixture's cluster.
-"""
+_FAILURE_REPORTS_STASH_KEY: Final = pytest.StashKey[dict[str, ObservedCluster]]()
+"""The pytest stash key of a dict that maps each active fixture's name to its cluster."""
 _WATCHDOG_STASH_KEY: Final[pytest.StashKey[DeadlockWatchdog]] = pytest.StashKey()
 _EXISTING_STASH_KEY: Final[pytest.StashKey[ExistingCluster]] = pytest.StashKey()
 _LAST_STEPS_STASH_KEY: Final = pytest.StashKey[list[Callable[[], object]]]()
@@ -80,7 +78,7 @@ def kube_server(request: pytest.FixtureRequest, kube_snapshot: Snapshot | None) 
             existing.connect(settings) as server,
             redirecting_clients(server.kubeconfig),
         ):
-            _register_failure_report(request, server.report)
+            _register_failure_report(request, server._observe())  # noqa: SLF001  # no method for users
             yield server
         return
     with (
@@ -89,7 +87,7 @@ def kube_server(request: pytest.FixtureRequest, kube_snapshot: Snapshot | None) 
         KubeServer(**settings) as server,
         redirecting_clients(server.kubeconfig),
     ):
-        _register_failure_report(request, server.report)
+        _register_failure_report(request, server._observe())  # noqa: SLF001  # no method for users
         yield server
 
 
@@ -155,8 +153,8 @@ if find_spec("pytest_asyncio") is not None:
 async def _run_cluster(
     request: pytest.FixtureRequest, kube_snapshot: Snapshot | None
 ) -> AsyncIterator[Cluster]:
-    def describe_unready_workloads() -> str:
-        return loop.run_until_complete(describe_unready_objects(cluster.client, cluster.client.logs))
+    def run_on_loop(function: Callable[..., Awaitable[Any]], *arguments: Any) -> Any:
+        return loop.run_until_complete(function(*arguments))
 
     def list_apiserver_sockets() -> list[Any]:
         instance = cluster.loopback.instance
@@ -165,7 +163,8 @@ async def _run_cluster(
     settings, loop = _get_cluster_settings(request, kube_snapshot), asyncio.get_running_loop()
     with _follow_rules(request, settings, lambda observe: loop.run_until_complete(observe(cluster))):
         async with _run_with_redirected_clients(request, Cluster(**settings)) as cluster:
-            _register_failure_report(request, describe_unready_workloads, "kube_cluster")
+            observed = ObservedCluster(run_on_loop, cluster.client, partial(list_requests, cluster), cluster)
+            _register_failure_report(request, observed, "kube_cluster")
             with ExitStack() as parts:
                 if cluster.url:
                     request.node.stash[_WATCHDOG_STASH_KEY] = parts.enter_context(
@@ -186,7 +185,7 @@ def kube_kubeconfig(request: pytest.FixtureRequest) -> Iterator[Path]:
         KubeServer() if existing is None else existing.connect({}) as server,
         redirecting_clients(server.kubeconfig),
     ):
-        _register_failure_report(request, server.report)
+        _register_failure_report(request, server._observe())  # noqa: SLF001  # no method for users
         yield Path(server.kubeconfig)
 
 
@@ -228,7 +227,7 @@ async def _run_with_redirected_clients(
 
 def _get_cluster_settings(request: pytest.FixtureRequest, snapshot: Snapshot | None) -> dict[str, Any]:
     request.node.stash[MARKER_USED_STASH_KEY] = True
-    return {"snapshot": snapshot, **merge_markers(request.node, "kube_cluster")}
+    return {"snapshot": snapshot, **merge_markers(request.node, *CLUSTER_MARKERS)}
 
 
 @contextmanager
@@ -246,15 +245,22 @@ def _follow_rules(
 
 
 def _register_failure_report(
-    request: pytest.FixtureRequest, report: Callable[[], str], name: str = ""
+    request: pytest.FixtureRequest, observed: ObservedCluster, name: str = ""
 ) -> None:
     reports, name = request.config.stash[_FAILURE_REPORTS_STASH_KEY], name or str(request.fixturename)
-    reports[name] = report
+    reports[name] = observed
     request.addfinalizer(lambda: reports.pop(name))
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.getgroup("kube-actors").addoption(
+    group = parser.getgroup("kube-actors")
+    group.addoption(
+        "--kube-artifacts",
+        metavar="DIR",
+        type=lambda text: Path(text).absolute(),
+        help="Save the report, requests, Events, logs and a snapshot of each failed test's cluster in this directory.",
+    )
+    group.addoption(
         "--kube-kubeconfig",
         metavar="FILE",
         help="Run the tests of kube_server and kube_kubeconfig on this cluster, which must be labelled as disposable.",
@@ -272,6 +278,7 @@ def pytest_configure(config: pytest.Config) -> None:
         "kube_cluster(manifests=None, **settings): what the fixtures kube_server and kube_cluster apply at the start, "
         "and the arguments that they pass to Cluster",
     )
+    config.addinivalue_line("markers", "kube_server(manifests=None, **settings): the same as kube_cluster")
 
 
 @pytest.hookimpl(wrapper=True)
@@ -317,11 +324,11 @@ def _explain_ignored_cluster_marker(item: pytest.Item) -> str:
     """Returns why the ``kube_cluster`` marker had no effect, or an empty string. An unused class or module
     marker is not reported, since it may be meant for other tests.
     """
-    if MARKER_USED_STASH_KEY in item.stash or item.get_closest_marker("kube_cluster") is None:
+    if MARKER_USED_STASH_KEY in item.stash or not any(map(item.get_closest_marker, CLUSTER_MARKERS)):
         return ""
     if "kube_kubeconfig" in getattr(item, "fixturenames", ()):
         return "all tests share the cluster of kube_kubeconfig; use the fixture kube_server instead"
-    if any(marker.name == "kube_cluster" for marker in item.own_markers):
+    if any(marker.name in CLUSTER_MARKERS for marker in item.own_markers):
         return "the test uses neither the fixture kube_server nor kube_cluster"
     return ""
 
@@ -339,16 +346,36 @@ def pytest_runtest_protocol() -> Generator[None, object, object]:
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     result = yield
     if result.failed and result.when != "teardown":
-        for name, report in item.config.stash[_FAILURE_REPORTS_STASH_KEY].items():
+        for name, observed in item.config.stash[_FAILURE_REPORTS_STASH_KEY].items():
             if name != "kube_kubeconfig" or name in getattr(item, "fixturenames", ()):
-                try:
-                    text = report()
-                except Exception as error:  # noqa: BLE001  # the test's own failure must still be reported
-                    text = f"The cluster could not be read: {error}"
-                result.sections.append((f"Not ready in {name}", text))
+                _add_section(result, f"Not ready in {name}", _describe_cluster(item, name, observed))
         if RECORDERS and (text := RECORDERS[-1].format()):
-            result.sections.append(("Last lines of the pods' programs", text))
+            _add_section(result, "Last lines of the pods' programs", text)
     return result
+
+
+def _describe_cluster(item: pytest.Item, fixture: str, observed: ObservedCluster) -> str:
+    """Also saves the artifacts. It raises nothing, because the test's own failure must still be reported."""
+    try:
+        text = observed.describe()
+    except Exception as error:  # noqa: BLE001  # see the docstring
+        return f"The cluster could not be read: {error}"
+    if (root := item.config.getoption("kube_artifacts", None)) is None:
+        return text
+    folder = root / name_folder(item.nodeid) / fixture
+    try:
+        observed.save(folder, text)
+    except Exception as error:  # noqa: BLE001  # see the docstring
+        return f"{text}\nNot all artifacts could be saved in {folder}: {error}"
+    return f"{text}\nThe artifacts are in {folder}"
+
+
+def _add_section(result: pytest.TestReport, title: str, text: str) -> None:
+    """A JUnit file has only the sections of the failure itself."""
+    if add_to_failure := getattr(result.longrepr, "addsection", None):
+        add_to_failure(title, text)
+    else:
+        result.sections.append((title, text))
 
 
 def __dir__() -> list[str]:

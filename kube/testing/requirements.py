@@ -14,11 +14,11 @@ import pytest
 
 from kube.base.running_test import ERROR_LISTENERS, FAULT_LISTENERS, POD_LISTENERS, listening
 from kube.testing.failed_checks import find_failed_check, reporting_logged_checks
-from kube.testing.markers import uses_cluster
+from kube.testing.markers import CLUSTER_MARKERS, uses_cluster
 lazy from kube.apiserver.testbench.faults import Rule
 lazy from kube.testing.marker_rules import MarkerRules
 
-_MARKERS: Final = ("kube_cluster", "kube_simulation")
+_MARKERS: Final = (*CLUSTER_MARKERS, "kube_simulation")
 _RULE_ARGUMENTS: Final = ("programs", "simulation")
 _RULES_STASH_KEY: Final[pytest.StashKey[dict[str, MarkerRules]]] = pytest.StashKey()
 

@@ -13,7 +13,7 @@ from typing import Any, Final
 import pytest
 
 from kube.testing.imports import list_loaded_names
-from kube.testing.markers import MARKER_USED_STASH_KEY, merge_markers
+from kube.testing.markers import CLUSTER_MARKERS, MARKER_USED_STASH_KEY, merge_markers
 from kube.testing.requirements import follow_marker_rules
 from kube.testing.seed_reports import identify_failure, show_each_failure_once, show_notes
 lazy from kube.testing.seeded_run import SeededRun
@@ -119,7 +119,7 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
     arguments = {name: item.funcargs[name] for name in item._fixtureinfo.argnames}  # noqa: SLF001  # as in pytest's own hook
     if "kube_cluster" in arguments:
         item.stash[MARKER_USED_STASH_KEY] = True
-        of_fixture = merge_markers(item, "kube_cluster")
+        of_fixture = merge_markers(item, *CLUSTER_MARKERS)
         settings = {name: of_fixture[name] for name in of_fixture if name not in ("seed", "clock")} | settings
     run = SeededRun(_get_seed(item), is_verbose=item.config.getoption("verbose") > 0, **settings)
     try:

@@ -14,7 +14,7 @@ from kube.api.helpers.pods import MIRROR_POD_ANNOTATION
 from kube.api.helpers.references import pod_pvc_names, pod_secret_names
 from kube.api.printers.pods import POD as POD_COLUMNS
 from kube.api.resources import Resource
-from kube.api.types.core_v1 import Event, Node, PersistentVolumeClaim, Pod, Secret
+from kube.api.types.core_v1 import ContainerStatus, Event, Node, PersistentVolumeClaim, Pod, Secret
 from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError, bad_request, is_not_found
@@ -251,7 +251,7 @@ async def _explain_pod(
         simulated=evidence.node is not None
         and is_simulated(evidence.node)
         and _has_started_without_program(pod, programs),
-        commands_not_run=tuple(_iter_commands_not_run(pod)),
+        commands_not_run=tuple(iter_commands_not_run(pod)),
         coroutines=coroutines,
         host_programs=tuple(name for name in programs if name not in coroutines),
         unsupported=_list_unsupported(evidence),
@@ -300,13 +300,17 @@ def _list_unsupported(evidence: PodEvidence) -> tuple[str, ...]:
     return tuple(list_unsupported_fields(evidence.pod, programs))
 
 
-def _iter_commands_not_run(pod: Pod) -> Iterator[str]:
-    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
-    simulated = {
-        each.name
-        for each in statuses
+def list_simulated_containers(pod: Pod) -> list[ContainerStatus]:
+    """Returns the containers that have started without a program."""
+    return [
+        each
+        for each in (*pod.status.init_container_statuses, *pod.status.container_statuses)
         if each.container_id.startswith("simulated:") and PROGRAM_ID_PREFIX not in each.container_id
-    }
+    ]
+
+
+def iter_commands_not_run(pod: Pod) -> Iterator[str]:
+    simulated = {each.name for each in list_simulated_containers(pod)}
     for container in all_containers(pod.spec):
         if container.name in simulated and (command := (*container.command, *container.args)):
             files = list_empty_volumes(iter_simulated_mounts(pod, container))

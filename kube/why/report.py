@@ -1,5 +1,6 @@
 """Builds a one-screen report of what is wrong, for a timed-out wait or a failed test."""
 
+from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
@@ -18,8 +19,9 @@ from kube.apimachinery.errors import ApiError
 from kube.base.text import escape_for_terminal
 from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
-from kube.why.answer import WhyAnswer, why
+from kube.why.answer import WhyAnswer, iter_commands_not_run, list_simulated_containers, why
 from kube.why.evidence import WhyFinding, event_last_seen_time
+from kube.why.requests import AnsweredRequest, summarize_refusals
 from kube.why.secrets import collect_strings_to_redact, redact
 from kube.why.workloads import KINDS
 
@@ -30,6 +32,7 @@ TIMEOUT_SECONDS: Final = 10.0
 _LOG_LINES: Final = 5
 _MAX_ITEMS: Final = 3
 """The maximum number of warnings, dependents or names shown for one object."""
+_MAX_LIST_LINES: Final = 6
 _CHECKED_BUILT_IN_RESOURCES: Final = (
     *("nodes", "deployments", "statefulsets", "daemonsets", "jobs", "replicasets", "replicationcontrollers"),
     *("pods", "persistentvolumeclaims", "namespaces", "customresourcedefinitions"),
@@ -67,9 +70,15 @@ async def describe_last_state(
     return report.render()
 
 
-async def describe_unready_objects(client: TypedClient, logs: Logs) -> str:
-    """Describes the unready objects in all namespaces, and the warning events of the remaining objects."""
+async def describe_unready_objects(
+    client: TypedClient, logs: Logs, requests: Iterable[AnsweredRequest] = ()
+) -> str:
+    """Describes all namespaces, with the likeliest causes of a failure first: refused requests, unready objects,
+    the other custom resources, warnings, and what was only simulated.
+    """
     report = _UnreadyReportBuilder(client, logs, "")
+    if refusals := summarize_refusals(requests):
+        report.blocks.append(_format_list("Refused requests:", refusals))
     async with report.capture_errors():
         await report.load_secrets_and_warnings()
         unready = await report.list_unready_objects()
@@ -80,12 +89,16 @@ async def describe_unready_objects(client: TypedClient, logs: Logs) -> str:
         for each in roots[:HEIGHT]:
             await report.add_object(each)
         report.omitted = len(roots[HEIGHT:])
+        shown = {each.metadata.uid for each in unready}
+        custom = [each for each in report.custom_objects if each.metadata.uid not in shown]
+        if custom:
+            report.add_custom_objects(custom)
         if not report.blocks:
             report.blocks.append(["All objects are ready."])
-        shown = {each.metadata.uid for each in unready}
         others = [each for each in report.warnings if each.involved_object.uid not in shown]
         if others:
             report.blocks.append(["Warnings about other objects:", *_format_warnings(others, named=True)])
+        report.blocks += ([line] for line in _describe_stand_ins(report.pods))
     return report.render()
 
 
@@ -98,6 +111,11 @@ class _UnreadyReportBuilder:
         self.blocks: list[list[str]] = []
         self.warnings: list[Event] = []
         self.omitted = 0
+        self.pods: list[Pod] = []
+        self.custom_objects: list[CustomObject] = []
+        """This and ``pods`` are filled by ``list_unready_objects``."""
+        self._names: set[str] = set()
+        """How the report names objects. Redaction spares these strings."""
         self._client = client
         self._read_logs = logs
         self._namespace = namespace
@@ -119,6 +137,8 @@ class _UnreadyReportBuilder:
         self.warnings = sorted(
             await self._list_objects_of_kind(Event, field_selector="type!=Normal"), key=event_last_seen_time
         )
+        for about in (each.involved_object for each in self.warnings):
+            self._name_object(about.kind, about.namespace, about.name)
 
     async def _list_objects_of_kind(self, kind: Any, **options: Any) -> Sequence[Any]:
         """Lists the objects of a kind, or returns an empty result if that fails. The error is added to the
@@ -136,15 +156,30 @@ class _UnreadyReportBuilder:
         rows = [row for plural in _CHECKED_BUILT_IN_RESOURCES for row in table.resolve(plural)[:1]]
         rows += (row for row in table.list_storage_version_resources() if row.is_custom)
         rows = [row for row in rows if row.namespaced or not self._namespace]
-        return [
-            each
-            for row in rows
-            for each in await self._list_objects_of_kind(row)
-            if needs_attention(each, is_custom=row.is_custom)
-        ]
+        unready = []
+        for row in rows:
+            objects = await self._list_objects_of_kind(row)
+            if row.is_custom:
+                self.custom_objects += objects
+            elif row.kind == "Pod":
+                self.pods += objects
+            unready += (each for each in objects if needs_attention(each, is_custom=row.is_custom))
+        return unready
+
+    def add_custom_objects(self, objects: Iterable[CustomObject]) -> None:
+        """An operator that does nothing leaves no sign of a problem, so these are shown whatever their state."""
+        lines = []
+        for each in objects:
+            title = self._name_object(each.kind, each.metadata.namespace, each.metadata.name)
+            lines.append(f"{title}: {' '.join(map(str.strip, _describe_status(each)))}")
+        self.blocks.append(_format_list("Custom resources that report no problem:", lines))
+
+    def _name_object(self, kind: str, namespace: str, name: str) -> str:
+        self._names.add(title := _format_title(kind, namespace, name))
+        return title
 
     async def add_missing_object(self, resource: Resource, name: str) -> None:
-        block = [f"{_format_title(resource.kind, self._namespace, name)} does not exist."]
+        block = [f"{self._name_object(resource.kind, self._namespace, name)} does not exist."]
         self.blocks.append(block)
         namesakes = await self._list_objects_of_kind(
             resource, namespace="", field_selector=fields.equality_selector("metadata.name", name)
@@ -162,7 +197,7 @@ class _UnreadyReportBuilder:
 
     async def add_object(self, obj: Any) -> None:
         meta = obj.metadata
-        block = [_format_title(obj.kind, meta.namespace, meta.name), *_describe_status(obj)]
+        block = [self._name_object(obj.kind, meta.namespace, meta.name), *_describe_status(obj)]
         self.blocks.append(block)
         block += _format_warnings(each for each in self.warnings if each.involved_object.uid == meta.uid)
         if obj.kind in ("Pod", *KINDS) and not isinstance(obj, CustomObject):
@@ -204,7 +239,7 @@ class _UnreadyReportBuilder:
         else:
             about = [each for each in self.warnings if _is_event_for_pod(each, pod.namespace, pod.name)]
             block += [
-                f"  Pod {pod.name}: {state}",
+                f"  {self._name_object('Pod', '', pod.name)}: {state}",
                 *(f"  {line}" for line in (*lines, *_format_warnings(about))),
             ]
 
@@ -236,7 +271,7 @@ class _UnreadyReportBuilder:
         lines: list[str] = []
         for number, block in enumerate(self.blocks):
             later = len(self.blocks) - number - 1 + self.omitted
-            shown = [_sanitize_line(redact(line, secrets)) for line in block]
+            shown = [_sanitize_line(redact(line, secrets, self._names)) for line in block]
             if _count_screen_rows([*lines, shown[0]]) > HEIGHT - bool(later):
                 return "\n".join((*lines, f"and {later + 1} more"))
             while len(shown) > 1 and _count_screen_rows([*lines, *shown]) > HEIGHT - min(later, _MAX_ITEMS):
@@ -290,13 +325,52 @@ def _format_findings(found: Iterable[WhyFinding]) -> Iterator[str]:
 
 
 def _format_warnings(events: Iterable[Event], *, named: bool = False) -> list[str]:
-    """Formats the latest warning events, without duplicates."""
-    lines: dict[str, None] = {}
+    """Formats the latest warning events. Those that differ only in their object's name make one line."""
+    groups: dict[tuple[str, ...], list[Event]] = {}
     for event in events:
         about = event.involved_object
-        where = f"{_format_title(about.kind, about.namespace, about.name)}: " if named else ""
-        lines[f"  {where}{event.type} {event.reason}: {event.message}"] = None
-    return list(lines)[-_MAX_ITEMS:]
+        key = about.kind, event.reason, event.message.replace(about.name, "")
+        groups[key] = [*groups.pop(key, ()), event]
+    lines = []
+    for group in list(groups.values())[-_MAX_ITEMS:]:
+        event, about = group[-1], group[-1].involved_object
+        where = ""
+        if named:
+            others = len({each.involved_object.uid for each in group}) - 1
+            where = _format_title(about.kind, about.namespace, about.name)
+            where += f" and {others} more: " if others else ": "
+        lines.append(f"  {where}{event.type} {event.reason}: {event.message}")
+    return lines
+
+
+def _format_list(title: str, lines: Sequence[str]) -> list[str]:
+    block = [title, *(f"  {line}" for line in lines[:_MAX_LIST_LINES])]
+    if len(lines) > _MAX_LIST_LINES:
+        block.append(f"  and {len(lines) - _MAX_LIST_LINES} more")
+    return block
+
+
+def _describe_stand_ins(pods: Iterable[Pod]) -> Iterator[str]:
+    """A simulated container looks like a real one, so a test may have relied on work that nothing has done."""
+    images: Counter[str] = Counter()
+    assumed: Counter[str] = Counter()
+    for pod in pods:
+        for status in list_simulated_containers(pod):
+            images[status.image] += 1
+            ended = status.state.terminated
+            if ended is not None and ended.exit_code == 0 and status.name in iter_commands_not_run(pod):
+                assumed[status.image] += 1
+    if assumed:
+        yield f"Assumed to succeed, although their commands did not run: {_format_images(assumed)}"
+    if images:
+        yield f"Simulated containers, which run nothing: {_format_images(images)}"
+
+
+def _format_images(counts: Counter[str]) -> str:
+    names = [image for image, _ in counts.most_common(_MAX_ITEMS)]
+    if len(counts) > _MAX_ITEMS:
+        names.append(f"and {len(counts) - _MAX_ITEMS} more images")
+    return ", ".join(names)
 
 
 def _is_event_for_pod(event: Event, namespace: str, pod: str) -> bool:

@@ -14,7 +14,7 @@ import pytest
 import pytest_asyncio.plugin
 from lightkube.resources.core_v1 import Namespace as NamespaceResource
 
-from kube import Cluster
+from kube import Cluster, Snapshot
 from kube.api.types.core_v1 import ConfigMap, Namespace, Node
 from kube.testing import KubeServer, plugin, watchdog
 from tests.platforms import needs
@@ -154,8 +154,44 @@ def test_the_report_of_a_failed_test_has_what_is_not_ready(tmp_path: Path) -> No
     """
     failures = Session(tmp_path, source, pytest_asyncio.plugin).failures
     for fixture in ("kube_server", "kube_cluster"):
-        section = dict(failures[f"test_{fixture}"].sections)[f"Not ready in {fixture}"]
-        assert section.startswith("Pod default/web: Pending")
+        section = failures[f"test_{fixture}"].longreprtext.partition(f"Not ready in {fixture}")[2]
+        assert section.lstrip("- \n").startswith("Pod default/web: Pending")
+
+
+def test_junit_and_the_artifacts_have_the_cause_of_a_failure(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    source = """
+        OBJECTS = ["{apiVersion: v1, kind: Secret, metadata: {name: db}, stringData: {password: hunter2}}", {
+            "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": {"containers": [
+                {"name": "a", "image": "a", "command": ["sh", "-c", "echo first; echo hunter2; sleep 999"]}]}}]
+        pytestmark = pytest.mark.kube_server(manifests=OBJECTS)
+        def test_thread(kube_server):
+            kube_server.client.wait_for("pod/web")
+            with pytest.raises(Exception):
+                kube_server.client.as_user("operator").list("deployments")
+            assert False
+        @pytest.mark.asyncio
+        async def test_loop(kube_cluster):
+            await kube_cluster.client.wait_for("pod/web")
+            with pytest.raises(Exception):
+                await kube_cluster.client.as_user("operator").list("deployments")
+            pytest.fail("stop", pytrace=False)
+        def test_passes(kube_server): pass
+    """
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PYTEST_ADDOPTS", "--junitxml=junit.xml --kube-artifacts=saved")
+    Session(tmp_path, source, pytest_asyncio.plugin)
+    cause = "403 Forbidden: operator: list deployments.apps"
+    assert (tmp_path / "junit.xml").read_text().count(cause) == 2
+    folders = sorted(tmp_path.glob("saved/*/*"))
+    assert [each.name for each in folders] == ["kube_cluster", "kube_server"]
+    for folder in folders:
+        assert cause in (folder / "report.txt").read_text()
+        assert "list deployments: 403" in (folder / "requests.txt").read_text()
+        assert "Normal Scheduled Pod default/web" in (folder / "events.txt").read_text()
+        assert (folder / "logs/default_web_a.log").read_text() == "first\n***\n"
+        assert Snapshot.load(folder / "cluster.snapshot")
 
 
 @pytest.mark.long

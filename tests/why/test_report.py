@@ -1,12 +1,13 @@
 """What a failed wait and a failed test say about the cluster."""
 
+import re
 from base64 import b64encode
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from kube import Client, Cluster, to_yaml, write_kubeconfig
+from kube import ApiError, Client, Cluster, to_yaml, write_kubeconfig
 from kube.api.types.core_v1 import Event, Pod
 from kube.why.report import HEIGHT, WIDTH, describe_unready_objects
 from tests.work import record_calls
@@ -146,3 +147,75 @@ async def test_a_report_fits_on_a_screen_and_counts_the_rest(kube_cluster: Clust
     lines = (await describe_unready_objects(kube_cluster.client, kube_cluster.client.logs)).splitlines()
     assert sum(1 + (len(line) - 1) // WIDTH for line in lines) == HEIGHT
     assert lines[-1] == f"and {30 - sum(line.startswith('Pod ') for line in lines)} more"
+
+
+async def describe(cluster: Cluster) -> str:
+    return await describe_unready_objects(cluster.client, cluster.client.logs, cluster.requests)
+
+
+async def test_refused_requests_come_first_and_routine_errors_are_left_out(kube_cluster: Cluster) -> None:
+    client = kube_cluster.client
+    await client.create(manifest("ConfigMap", "taken"))
+    for call in (
+        lambda: client.create(manifest("ConfigMap", "taken")),
+        lambda: client.get("configmap/absent"),
+        *[lambda: client.create(manifest("ConfigMap", "NOT VALID"))] * 2,
+        lambda: client.as_user("ada").list("nodes"),
+    ):
+        with pytest.raises(ApiError):
+            await call()
+    first, denied, invalid = (await describe(kube_cluster)).splitlines()
+    assert (first, denied) == ("Refused requests:", "  403 Forbidden: ada: list nodes")
+    assert invalid.startswith("  422 ")
+    assert invalid.endswith("create configmaps in default (2 times)")
+
+
+async def test_every_custom_resource_is_shown_and_a_failed_one_first(kube_cluster: Cluster) -> None:
+    failed = manifest("Shop", "b", "example.com/v1", status={"phase": "Failed"})
+    await kube_cluster.client.apply([DEFINITION, manifest("Shop", "a", "example.com/v1"), failed])
+    await kube_cluster.client.wait_for("crd/shops.example.com")
+    assert (await describe(kube_cluster)).splitlines() == [
+        "Shop default/b",
+        '  Status: {"phase":"Failed"}',
+        "Custom resources that report no problem:",
+        "  Shop default/a: It has no status.",
+    ]
+
+
+@pytest.mark.kube_cluster(assume_success=True)
+async def test_the_report_says_what_was_only_simulated(kube_cluster: Cluster) -> None:
+    for name, command in (("migration", ["migrate"]), ("web", [])):
+        policy = "Never" if command else "Always"
+        spec = {"restartPolicy": policy, "containers": [{"name": "main", "image": name, "command": command}]}
+        await kube_cluster.client.apply(manifest("Pod", name, spec=spec))
+    await kube_cluster.client.wait_for("pod/migration", "Succeeded")
+    await kube_cluster.client.wait_for("pod/web")
+    _, assumed, simulated = (await describe(kube_cluster)).splitlines()
+    assert re.fullmatch(r"Assumed to succeed, .*: \S*migration\S*", assumed)
+    assert re.fullmatch(r"Simulated containers, .*migration.*web\S*", simulated)
+
+
+async def test_a_warning_about_many_objects_takes_one_line(kube_cluster: Cluster) -> None:
+    for name in ("red", "green", "blue", "pink"):
+        about = {"kind": "Service", "namespace": "default", "name": name, "uid": name}
+        fields = {"involvedObject": about, "type": "Warning", "reason": "Slow", "message": f"{name} is slow"}
+        await kube_cluster.client.create(manifest("Event", name, **fields))
+    *_, title, line = (await describe(kube_cluster)).splitlines()
+    assert title == "Warnings about other objects:"
+    assert re.fullmatch(r"  Service default/(\w+) and 3 more: Warning Slow: \1 is slow", line)
+
+
+@pytest.mark.kube_cluster(nodes=0)
+async def test_the_name_of_an_object_stays_although_a_secret_has_a_part_of_it(kube_cluster: Cluster) -> None:
+    spec = {"containers": [{"name": "main", "image": "nginx"}]}
+    await kube_cluster.client.apply(
+        [
+            DEFINITION,
+            manifest("Secret", "db", stringData={"user": "postgres"}),
+            manifest("Pod", "postgres-0", spec=spec),
+            manifest("Shop", "a", "example.com/v1", status={"user": "postgres"}),
+        ]
+    )
+    text = await describe(kube_cluster)
+    assert "Pod default/postgres-0" in text
+    assert '{"user":"***"}' in text

@@ -11,6 +11,7 @@ from typing import Any, Final
 import click
 
 from kube.base.process.interpreter import can_start_python
+from kube.cli.errors import CommandError
 from kube.cli.up.announcement import print_ready_message
 from kube.cluster.names import Facts, NamedCluster
 
