@@ -62,6 +62,8 @@ def advice(reasons: Iterable[str]) -> list[str]:
         lines.append(f"To install on Debian: apt install {' '.join(packages)}")
     if "helm" in words:
         lines.append("Debian has no Helm 4. conda-forge has it as kubernetes-helm.")
+    if "firefox" in words:
+        lines.append("Debian has Firefox as firefox-esr, and conda-forge has geckodriver.")
     if "kube-apiserver" in words:
         lines.append("conda-forge has kube-apiserver in kubernetes-server.")
     return lines

@@ -28,7 +28,8 @@ def dashboard(name: str | None) -> None:
         choices = (
             f"choose one of {', '.join(running)} with --name"
             if running
-            else "start one with: kube up --dashboard"
+            else "start one with kube up --dashboard, which prints the link. This command can't find a "
+            "cluster that was started with --kubeconfig and without --name"
         )
         raise CommandError(f'no cluster named "{name}" is running: {choices}')
     cluster, facts = NamedCluster(name), running[name]

@@ -39,9 +39,10 @@ class ServiceList(Struct, frozen=True):
     note: str
 
 
-async def list_services(cluster: ObservedCluster, namespace: str) -> ServiceList:
-    """An empty namespace stands for all. Raises ApiError."""
-    services = (await cluster.reader.list(Service, namespace=namespace or None)).items
+async def list_services(cluster: ObservedCluster, namespace: str, name: str = "") -> ServiceList:
+    """An empty namespace or name stands for all. Raises ApiError."""
+    listed = await cluster.reader.list(Service, namespace=namespace or None)
+    services = [each for each in listed.items if name in ("", each.metadata.name)]
     pods: dict[str, list[Pod]] = defaultdict(list)
     for pod in await cluster.reader.list(Pod, namespace=namespace or None):
         pods[pod.metadata.namespace].append(pod)
@@ -49,7 +50,7 @@ async def list_services(cluster: ObservedCluster, namespace: str) -> ServiceList
     summaries = await offload(
         lambda: [_summarize(each, addresses, pods[each.metadata.namespace]) for each, addresses in shown]
     )
-    note = f"Only the first {MAX_SERVICES} are shown." if len(services) > MAX_SERVICES else ""
+    note = f"Only the first {MAX_SERVICES} are shown and searched." if len(services) > MAX_SERVICES else ""
     return ServiceList(summaries, note)
 
 
@@ -85,5 +86,6 @@ async def list_pod_uids(client: TypedClient, kind: str, namespace: str, name: st
     """Lists the pods of a workload or a Service. Raises ApiError."""
     if kind not in KINDS or not name:
         raise bad_request(f"pass a name, and one of the kinds {', '.join(KINDS)}")
-    owner: object = await client.get(client.resources.resolve(kind)[0], name, namespace=namespace)
+    resource = next(each for each in client.resources.resolve(kind) if not each.is_custom)
+    owner: object = await client.get(resource, name, namespace=namespace)
     return [each.metadata.uid for each in await list_workload_pods(client, kind, owner)]

@@ -27,6 +27,8 @@ MAX_DEPENDENTS: Final = 200
 
 class KindSummary(Struct, frozen=True):
     kind: str
+    label: str
+    """The kind, with its group if that is needed to tell it from another."""
     group: str
     path: str
     """The URL path of this kind's table."""
@@ -40,6 +42,7 @@ class RelatedObject(Struct, frozen=True):
     """An owner or a dependent."""
 
     kind: str
+    label: str
     group: str
     namespace: str
     name: str
@@ -50,6 +53,7 @@ class RelatedObject(Struct, frozen=True):
 
 
 class ObjectDescription(Struct, frozen=True):
+    label: str
     group: str
     namespace: str
     uid: str
@@ -80,19 +84,19 @@ def resource_list_url_path(resource: Resource) -> str:
 
 
 async def list_kinds(client: TypedClient, namespace: str) -> list[KindSummary]:
-    """Returns all kinds with their object counts in ``namespace``, or in all namespaces if it is empty."""
+    """Returns all kinds with their object counts in ``namespace``, or in all if it is empty. Raises ApiError."""
     found = []
     for each in listable_resources(client.resources):
         try:
             page = await client.list(each, namespace=_namespace_for_request(each, namespace), limit=1)
             count = len(page.items) + (page.remaining_item_count or 0)
-        except ApiError:
+        except ApiError as error:
+            if error.reason == "ServerTimeout":  # the store has no quorum, so each kind would wait as long
+                raise
             count = None
-        found.append(
-            KindSummary(
-                each.kind, each.group, resource_list_url_path(each), each.namespaced, each.is_custom, count
-            )
-        )
+        label = client.resources.qualify_kind(each.group, each.kind)
+        path = resource_list_url_path(each)
+        found.append(KindSummary(each.kind, label, each.group, path, each.namespaced, each.is_custom, count))
     return found
 
 
@@ -109,16 +113,17 @@ def mask_annotations(secret: Secret) -> Secret:
 async def describe_object(
     client: TypedClient, group: str, kind: str, namespace: str, name: str
 ) -> ObjectDescription:
-    """Returns an object with its owners and dependents. Without a group, the first kind of that name counts.
+    """Returns an object with its owners and dependents. Without a group, a built-in kind wins over a custom one.
 
     Raises ApiError.
     """
-    resources = listable_resources(client.resources)
+    resources = sorted(listable_resources(client.resources), key=lambda each: each.is_custom)
     resource = next((each for each in resources if each.kind == kind and group in ("", each.group)), None)
     if resource is None or not name:
         raise generic_server_response(404, "")
     obj: Any = await client.get(resource, name, namespace=_namespace_for_request(resource, namespace))
-    family, notes = _OwnerGraph(), []
+    namespace = obj.metadata.namespace  # an object without one may have dependents in all
+    family, notes = _OwnerGraph(client.resources), []
     for each in resources:
         if (each.group, each.kind) != ("", "Event"):
             try:
@@ -126,13 +131,15 @@ async def describe_object(
                     each, (await client.list(each, namespace=_namespace_for_request(each, namespace))).items
                 )
             except ApiError as error:
-                notes.append(f"Objects of the kind {each.kind} could not be read: {error.message}")
+                label = client.resources.qualify_kind(each.group, each.kind)
+                notes.append(f"Objects of the kind {label} could not be read: {error.message}")
     meta = obj.metadata
     dependents = tuple(islice(family.walk_dependents(meta.uid, {meta.uid}), MAX_DEPENDENTS + 1))
     if len(dependents) > MAX_DEPENDENTS:
         notes.append(f"These are the first {MAX_DEPENDENTS} dependents.")
     yaml, status = await offload(_render_yaml_and_status, obj)
     return ObjectDescription(
+        label=client.resources.qualify_kind(resource.group, resource.kind),
         group=resource.group,
         namespace=meta.namespace,
         uid=meta.uid,
@@ -160,7 +167,8 @@ def _render_yaml_and_status(obj: Any) -> tuple[str, Any]:
 class _OwnerGraph:
     """A graph of owner references. It may contain cycles, so traversals skip the UIDs in ``seen``."""
 
-    def __init__(self) -> None:
+    def __init__(self, resources: ResourceTable) -> None:
+        self._resources = resources
         self._objects: dict[str, tuple[Resource, ObjectMeta]] = {}
         self._owned: dict[str, list[str]] = defaultdict(list)
 
@@ -174,7 +182,9 @@ class _OwnerGraph:
     def walk_owners(self, meta: ObjectMeta, seen: set[str], depth: int = 1) -> Iterator[RelatedObject]:
         for owner in meta.owner_references:
             if owner.uid not in self._objects:
-                yield RelatedObject(owner.kind, "", "", owner.name, owner.uid, depth, missing=True)
+                group = owner.api_version.rpartition("/")[0]
+                label = self._resources.qualify_kind(group, owner.kind)
+                yield RelatedObject(owner.kind, label, group, "", owner.name, owner.uid, depth, missing=True)
             elif owner.uid not in seen:
                 seen.add(owner.uid)
                 yield self._to_related_object(owner.uid, depth)
@@ -189,4 +199,5 @@ class _OwnerGraph:
 
     def _to_related_object(self, uid: str, depth: int) -> RelatedObject:
         resource, meta = self._objects[uid]
-        return RelatedObject(resource.kind, resource.group, meta.namespace, meta.name, uid, depth)
+        label = self._resources.qualify_kind(resource.group, resource.kind)
+        return RelatedObject(resource.kind, label, resource.group, meta.namespace, meta.name, uid, depth)

@@ -69,6 +69,10 @@ _WATCHED_PATHS: Final = ("/api/v1/nodes", "/api/v1/pods", "/api/v1/events")
 """The page watches these over WebSockets."""
 _FORWARDED_HEADERS: Final = ("Accept", "Sec-WebSocket-Key", "Sec-WebSocket-Protocol", "Sec-WebSocket-Version")
 _TABLE: Final = "application/json;as=Table;v=v1;g=meta.k8s.io"
+_LINK_IN_PROGRAM: Final = (
+    "The program has it in cluster.dashboard_link. The command kube dashboard --name NAME prints it too, "
+    "with the name that kube list shows."
+)
 
 
 class PodDiagnosisResponse(msgspec.Struct, frozen=True):
@@ -84,14 +88,18 @@ class Dashboard:
     cluster's event loop.
     """
 
-    def __init__(self, cluster: ObservedCluster) -> None:
+    def __init__(self, cluster: ObservedCluster, link_advice: str = _LINK_IN_PROGRAM) -> None:
+        """``link_advice`` tells a visitor without the token where to find the link."""
         self._cluster = cluster
+        self._clock = cluster.system.clock
+        self._link_advice = link_advice
         self._token = urlsafe_b64encode(SeededRandom.system().token(24)).decode()
         self._files = {
             f"/{path.name}": (path.read_bytes(), _CONTENT_TYPE_BY_SUFFIX[path.suffix])
             for path in (Path(__file__).parent / "page").iterdir()
         }
         self._files["/"] = self._files["/index.html"]
+        self._files["/files.json"] = msgspec.json.encode(list(self._files)), "application/json"
         self._routes = {
             "/health": self._handle_health,
             "/why": self._handle_pod_diagnosis,
@@ -120,9 +128,11 @@ class Dashboard:
         try:
             response = await self._route_request(request)
         except ApiError as error:
-            response = text_response(error.code, error.message)
+            status = {"message": error.message, "reason": error.reason}
+            response = HttpResponse(error.code, msgspec.json.encode(status))
         replaced = {name for name, _ in _HEADERS}
         response.headers = [*(each for each in response.headers if each[0] not in replaced), *_HEADERS]
+        response.headers.append(("Cluster-Time", f"{self._clock.now():.3f}"))  # the page's ages count from it
         return response
 
     async def _route_request(self, request: HttpRequest) -> HandlerResponse:
@@ -138,7 +148,10 @@ class Dashboard:
         if request.upgrade:  # a browser can set no other header of a WebSocket
             shown = request.header("Sec-WebSocket-Protocol").removeprefix("bearer.")
         if not hmac.compare_digest(shown.encode("utf-8", "replace"), self._token.encode()):
-            return text_response(401, "Open the link that kube dashboard prints.\n")
+            return text_response(401, f"This page needs the cluster's current link. {self._link_advice}\n")
+        instance = self._cluster.loopback.instance
+        if instance is None and request.path != "/health":
+            raise service_unavailable("the API server is not running")
         if request.path in self._routes:
             return HttpResponse(200, msgspec.json.encode(await self._routes[request.path](request.query)))
         lists = map(
@@ -146,7 +159,6 @@ class Dashboard:
         )
         if not _ALLOWED_API_PATHS.fullmatch(request.path) and request.path not in lists:
             return text_response(404, "The dashboard does not serve this path.\n")
-        instance = self._cluster.loopback.instance
         if instance is None or not instance.url:
             raise service_unavailable("the API server is not running")
         # Forward the request as the cluster administrator, with only the headers that choose its format.
@@ -169,7 +181,8 @@ class Dashboard:
         return await objects.describe_object(self._cluster.reader, *named)
 
     async def _handle_list_services(self, query: Query) -> object:
-        return await applications.list_services(self._cluster, first_query_value(query, "namespace"))
+        named = [first_query_value(query, key) for key in ("namespace", "name")]
+        return await applications.list_services(self._cluster, *named)
 
     async def _handle_list_workload_pods(self, query: Query) -> object:
         named = [first_query_value(query, key) for key in ("kind", "namespace", "name")]
@@ -177,7 +190,7 @@ class Dashboard:
 
     async def _handle_list_secrets(self, _: Query) -> object:
         maker = TableBuilder(printer_for("", "Secret"), "Metadata", "v1")
-        now = self._cluster.system.clock.now()
+        now = self._clock.now()
         secrets = await self._cluster.reader.list(Secret)
         rows = [maker.build_row(objects.mask_annotations(each), None, now) for each in secrets.items]
         return msgspec.structs.replace(maker.build_header(ListMeta()), rows=tuple(rows))
@@ -189,6 +202,7 @@ class Dashboard:
             cluster.reader,
             name,
             namespace=namespace,
+            now=self._clock.now(),
             configuration=cluster.scheduler_configuration,
             decide=first_query_value(query, "decision") != "known",
         )

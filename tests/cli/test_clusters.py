@@ -79,6 +79,22 @@ def test_a_running_cluster_serves_its_dashboard_on_request(run: Run) -> None:
     assert listed(run) == {}
 
 
+@pytest.mark.parametrize("is_named", [True, False])
+def test_the_dashboard_tells_a_visitor_without_the_token_where_its_link_is(tmp_path: Path, is_named) -> None:
+    arguments = ("--name", "dev") if is_named else ("--kubeconfig", str(tmp_path / "config"))
+    with kube(tmp_path, "up", "--dashboard", "--port", "0", *SMALL, *arguments) as process:
+        try:
+            link = next(line for line in process.stdout if line.startswith("Open: ")).split()[1]
+            with pytest.raises(OSError, match="401") as refusal:
+                urlopen(link.partition("#")[0] + "health")
+            with refusal.value as response:
+                advice = response.read().decode()
+        finally:
+            process.terminate()
+    assert ("kube dashboard --name dev" if is_named else 'kube up printed, after "Open:"') in advice
+    assert ("kube dashboard" in advice) == is_named
+
+
 @pytest.mark.long
 def test_two_clusters_have_their_own_names_and_kubeconfigs(run: Run, tmp_path: Path) -> None:
     first, second = up(run, "--port", "0"), up(run, "--port", "0", "--dashboard")

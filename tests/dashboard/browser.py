@@ -35,9 +35,26 @@ def programs() -> tuple[str, str] | None:
 
 
 class Browser:
-    def __init__(self, http: aiohttp.ClientSession, session: str) -> None:
+    def __init__(self, http: aiohttp.ClientSession, session: str, capabilities: dict) -> None:
         self._http = http
         self._session = session
+        self.capabilities = capabilities
+
+    @asynccontextmanager
+    async def lend_window(self) -> AsyncIterator[Browser]:
+        """Yields a new window for use on the current event loop, and finally closes all but the first."""
+        async with aiohttp.ClientSession() as http:
+            browser = type(self)(http, self._session, self.capabilities)
+            first = await browser.call("GET", "/window")
+            await browser.open_window("about:blank")
+            await browser.complaints()  # those of earlier tests
+            try:
+                yield browser
+            finally:
+                for handle in set(await browser.call("GET", "/window/handles")) - {first}:
+                    await browser.switch_to(handle)
+                    await browser.call("DELETE", "/window")
+                await browser.switch_to(first)
 
     async def call(self, method: str, path: str, **body):
         """Raises AssertionError with the driver's message."""
@@ -49,6 +66,11 @@ class Browser:
 
     async def open(self, url: str) -> None:
         await self.call("POST", "/url", url=url)
+
+    async def reload(self) -> None:
+        """Reloads as a user does. In Firefox, WebDriver's own command bypasses service workers."""
+        await self.run("document.body.id = 'old'; location.reload()")
+        await self.until("document.readyState == 'complete' && document.body.id != 'old'")
 
     async def open_api_server(self, url: str) -> None:
         """Opens a page of the API server without its icon. The server closes the connection of that anonymous
@@ -100,6 +122,21 @@ class Browser:
 
 
 @asynccontextmanager
+async def starting_session(kind: type[Browser], port: int, wanted: dict) -> AsyncIterator[Browser]:
+    """Asks the driver on this port to start a browser with the ``wanted`` capabilities."""
+    async with aiohttp.ClientSession() as http:
+        url = f"http://127.0.0.1:{port}/session"
+        async with http.post(url, json={"capabilities": {"alwaysMatch": wanted}}) as response:
+            value = (await response.json())["value"]
+        assert "sessionId" in value, value
+        browser = kind(http, f"{url}/{value['sessionId']}", value["capabilities"])
+        try:
+            yield browser
+        finally:
+            await browser.call("DELETE", "")
+
+
+@asynccontextmanager
 async def chromium(profile: Path, *arguments: str) -> AsyncIterator[Browser]:
     """``profile`` is an empty folder."""
     found = programs()
@@ -124,16 +161,8 @@ async def chromium(profile: Path, *arguments: str) -> AsyncIterator[Browser]:
             flags.append("--no-sandbox")  # Chromium does not start as root without it
         options = {"binary": found[0], "args": flags}
         wanted = {"goog:chromeOptions": options, "goog:loggingPrefs": {"browser": "ALL"}}
-        async with aiohttp.ClientSession() as http:
-            url = f"http://127.0.0.1:{port[1]}/session"
-            async with http.post(url, json={"capabilities": {"alwaysMatch": wanted}}) as response:
-                value = (await response.json())["value"]
-            assert "sessionId" in value, value
-            browser = Browser(http, f"{url}/{value['sessionId']}")
-            try:
-                yield browser
-            finally:
-                await browser.call("DELETE", "")
+        async with starting_session(Browser, int(port[1]), wanted) as browser:
+            yield browser
     finally:
         driver.terminate()
         await driver.wait()

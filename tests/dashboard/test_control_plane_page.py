@@ -32,8 +32,8 @@ server.getresponse().read()
 
 
 @asynccontextmanager
-async def showing_tab(cluster: Cluster) -> AsyncIterator[Browser]:
-    async with serving(cluster) as page, browsing() as browser:
+async def showing_tab(cluster: Cluster, session: Browser) -> AsyncIterator[Browser]:
+    async with serving(cluster) as page, browsing(session) as browser:
         await browser.open(page.link)
         await click(browser, "#views button", "Control plane")
         await browser.until(TEXT, "#evidence", "a quorum has confirmed")
@@ -51,8 +51,8 @@ async def read_rows(browser: Browser, table: str) -> dict[str, list[str]]:
     return {name: cells for name, *cells in await browser.run(f"return {ROW}", f"#{table} tbody tr")}
 
 
-async def test_the_page_shows_a_stopped_leader_and_loads_without_a_quorum() -> None:
-    async with Cluster(nodes=2, replicas=3, **LOCAL) as cluster, showing_tab(cluster) as browser:
+async def test_the_page_shows_a_stopped_leader_and_loads_without_a_quorum(session) -> None:
+    async with Cluster(nodes=2, replicas=3, **LOCAL) as cluster, showing_tab(cluster, session) as browser:
         store = cluster.store
         first = store.leader
         await store.stop_member(first)
@@ -75,8 +75,8 @@ async def test_the_page_shows_a_stopped_leader_and_loads_without_a_quorum() -> N
         await browser.until(TEXT, "#views [aria-pressed=true]", "Control plane")
 
 
-async def test_the_page_shows_why_the_cluster_has_stopped(caplog) -> None:
-    async with Cluster(nodes=2, **LOCAL) as cluster, showing_tab(cluster) as browser:
+async def test_the_page_shows_why_the_cluster_has_stopped(session, caplog) -> None:
+    async with Cluster(nodes=2, **LOCAL) as cluster, showing_tab(cluster, session) as browser:
         cluster.system.on_root_failed(OSError("the disk is gone"))
         await browser.until(TEXT, "#findings", "the disk is gone")
         await cluster.system.stop()
@@ -87,8 +87,8 @@ async def test_the_page_shows_why_the_cluster_has_stopped(caplog) -> None:
     assert "pass listen=" not in caplog.text
 
 
-async def test_the_page_shows_a_watcher_that_stops_reading() -> None:
-    async with Cluster(nodes=2, **LOCAL) as cluster, showing_tab(cluster) as browser:
+async def test_the_page_shows_a_watcher_that_stops_reading(session) -> None:
+    async with Cluster(nodes=2, **LOCAL) as cluster, showing_tab(cluster, session) as browser:
         async with cluster.client.watch(ConfigMap, label_selector="app=web") as watch:
             await create_maps(cluster, 2)
             await expect_finding(
@@ -103,8 +103,8 @@ async def test_the_page_shows_a_watcher_that_stops_reading() -> None:
 
 
 @needs.sock_diag
-async def test_the_page_shows_a_stopped_https_watcher_after_one_small_event() -> None:
-    async with Cluster(nodes=2, tokens=TOKENS, **LOCAL) as cluster, showing_tab(cluster) as browser:
+async def test_the_page_shows_a_stopped_https_watcher_after_one_small_event(session) -> None:
+    async with Cluster(nodes=2, tokens=TOKENS, **LOCAL) as cluster, showing_tab(cluster, session) as browser:
         watcher = await asyncio.create_subprocess_exec(sys.executable, "-c", WATCHER, cluster.url)
         try:
             await browser.until(TEXT, "#watches", "stopped/1.0")
@@ -120,8 +120,8 @@ async def test_the_page_shows_a_stopped_https_watcher_after_one_small_event() ->
             await watcher.wait()
 
 
-async def test_the_page_shows_a_slow_actor() -> None:
-    async with Cluster(nodes=2, **LOCAL) as cluster, showing_tab(cluster) as browser:
+async def test_the_page_shows_a_slow_actor(session) -> None:
+    async with Cluster(nodes=2, **LOCAL) as cluster, showing_tab(cluster, session) as browser:
         cluster.system.spawn(Worker, name="idle")
         slow, done = cluster.system.spawn(Worker, name="mailer"), asyncio.Event()
         for _ in range(3):
@@ -136,8 +136,8 @@ async def test_the_page_shows_a_slow_actor() -> None:
         done.set()
 
 
-async def test_the_page_shows_a_crashing_actor_even_after_its_supervisor_gives_up() -> None:
-    async with Cluster(nodes=2, **LOCAL) as cluster, showing_tab(cluster) as browser:
+async def test_the_page_shows_a_crashing_actor_even_after_its_supervisor_gives_up(session) -> None:
+    async with Cluster(nodes=2, **LOCAL) as cluster, showing_tab(cluster, session) as browser:
         crashing = cluster.system.spawn(Worker, name="<img src=x>")
         for _ in range(2):
             crashing.tell(ValueError(HOSTILE))
@@ -150,7 +150,7 @@ async def test_the_page_shows_a_crashing_actor_even_after_its_supervisor_gives_u
         assert await browser.complaints() == []
 
 
-async def test_the_page_shows_writers_that_a_backlog_throttles() -> None:
+async def test_the_page_shows_writers_that_a_backlog_throttles(session) -> None:
     async def create_pods() -> None:
         spec = {"containers": [{"name": "app", "image": "app"}]}
         while True:
@@ -160,7 +160,7 @@ async def test_the_page_shows_writers_that_a_backlog_throttles() -> None:
 
     async with (
         Cluster(nodes=20, **LOCAL) as cluster,
-        showing_tab(cluster) as browser,
+        showing_tab(cluster, session) as browser,
         TaskOwner("writers") as tasks,
     ):
         for _ in range(100):

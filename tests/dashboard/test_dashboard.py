@@ -68,13 +68,18 @@ async def serving(cluster: Cluster) -> AsyncIterator[Dashboard]:
 
 
 @asynccontextmanager
-async def browsing() -> AsyncIterator[Browser]:
+async def launching_chromium() -> AsyncIterator[Browser]:
     if programs() is None:
         missing("chromium", "Chromium and chromedriver are not installed")
     # Chromium's helper processes may still write there after it has ended.
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as profile:
         async with chromium(Path(profile)) as browser:
             yield browser
+
+
+def browsing(session: Browser):
+    """Opens a window in the browser that the module's tests share."""
+    return session.lend_window()
 
 
 async def click(browser: Browser, selector: str, text: str) -> None:
@@ -96,8 +101,8 @@ def pod(name: str, **annotations: str) -> Pod:
 
 
 @pytest.mark.long
-async def test_a_browser_follows_the_cluster() -> None:
-    async with Cluster(nodes=2, **LOCAL) as cluster, serving(cluster) as page, browsing() as browser:
+async def test_a_browser_follows_the_cluster(session) -> None:
+    async with Cluster(nodes=2, **LOCAL) as cluster, serving(cluster) as page, browsing(session) as browser:
         client = cluster.client
         await client.create(pod("web"))
         await browser.open(page.link)
@@ -196,7 +201,7 @@ spec: {type: NodePort, selector: {app: apy}, ports: [{port: 81, nodePort: 30080}
 
 
 @pytest.mark.long
-async def test_a_service_shows_its_address_and_pods_and_a_workload_its_merged_logs() -> None:
+async def test_a_service_shows_its_address_and_pods_and_a_workload_its_merged_logs(session) -> None:
     started = asyncio.Queue()
 
     async def api(program) -> None:
@@ -204,7 +209,7 @@ async def test_a_service_shows_its_address_and_pods_and_a_workload_its_merged_lo
         await asyncio.Event().wait()
 
     cluster = Cluster(manifests=APPLICATION, programs={"api": api}, publish=["0:30080"], **LOCAL)
-    async with cluster, serving(cluster) as page, browsing() as browser:
+    async with cluster, serving(cluster) as page, browsing(session) as browser:
         first, second = await started.get(), await started.get()
         await cluster.client.create(pod("other", logs="unrelated"))
         first.logger.info("one")
@@ -256,8 +261,8 @@ def owned(name: str, *owners: tuple[str, str, str], **more: Any) -> ObjectMeta:
 
 
 @pytest.mark.long
-async def test_a_custom_resource_has_its_columns_its_yaml_and_its_dependents() -> None:
-    async with Cluster(**STILL) as cluster, serving(cluster) as page, browsing() as browser:
+async def test_a_custom_resource_has_its_columns_its_yaml_and_its_dependents(session) -> None:
+    async with Cluster(**STILL) as cluster, serving(cluster) as page, browsing(session) as browser:
         client = cluster.client
         site = {"apiVersion": "example.com/v1", "kind": "Site", "spec": {"host": HOSTILE}}
         status = {"conditions": [None, {"type": "Ready", "status": "False", "message": HOSTILE}]}
@@ -289,8 +294,8 @@ async def test_a_custom_resource_has_its_columns_its_yaml_and_its_dependents() -
 
 
 @pytest.mark.long
-async def test_a_thousand_nodes_fit_on_the_map_and_the_pods_of_a_lost_one_are_not_green() -> None:
-    async with Cluster(**STILL) as cluster, serving(cluster) as page, browsing() as browser:
+async def test_a_thousand_nodes_fit_on_the_map_and_the_pods_of_a_lost_one_are_not_green(session) -> None:
+    async with Cluster(**STILL) as cluster, serving(cluster) as page, browsing(session) as browser:
         client = cluster.client
         for number in range(1000):
             zone = "abc"[number % 3]
@@ -448,9 +453,9 @@ return import(new URL("follow.js", location))
 
 
 @pytest.mark.long
-async def test_a_list_keeps_the_objects_of_all_pages_until_it_has_enough() -> None:
+async def test_a_list_keeps_the_objects_of_all_pages_until_it_has_enough(session) -> None:
     names = list("abcdef")
-    async with Cluster(nodes=0, **LOCAL) as cluster, serving(cluster) as page, browsing() as browser:
+    async with Cluster(nodes=0, **LOCAL) as cluster, serving(cluster) as page, browsing(session) as browser:
         for name in names:
             await cluster.client.create(pod(name))
         await browser.open(page.link)
@@ -516,8 +521,8 @@ def predict_requests(outcomes: list[str]) -> list[list]:
 
 
 @pytest.mark.long
-async def test_the_pause_before_a_watch_reconnects_doubles_until_an_event_arrives() -> None:
-    async with Cluster(**STILL) as cluster, serving(cluster) as page, browsing() as browser:
+async def test_the_pause_before_a_watch_reconnects_doubles_until_an_event_arrives(session) -> None:
+    async with Cluster(**STILL) as cluster, serving(cluster) as page, browsing(session) as browser:
         await browser.open(page.link.partition("#")[0])  # without a token, the page itself sends no request
         for seed in list_seeds():
             outcomes = [

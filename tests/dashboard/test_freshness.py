@@ -23,11 +23,11 @@ spec:
 
 
 @pytest.mark.parametrize("stopping", ["the process", "only the cluster"])
-async def test_after_a_stop_the_list_and_the_panel_are_marked_as_last_known(stopping):
+async def test_after_a_stop_the_list_and_the_panel_are_marked_as_last_known(session, stopping):
     async with (
         Cluster(manifests=pod("web", logs="hello"), **LOCAL) as cluster,
         serving(cluster) as page,
-        browsing() as browser,
+        browsing(session) as browser,
     ):
         await browser.open(page.link)
         await click(browser, "#list [role=option]", "Running")
@@ -47,11 +47,11 @@ async def test_after_a_stop_the_list_and_the_panel_are_marked_as_last_known(stop
         assert await browser.run("return document.querySelector('.why').textContent") == ""
 
 
-async def test_a_polled_list_keeps_its_last_rows_after_a_stop():
+async def test_a_polled_list_keeps_its_last_rows_after_a_stop(session):
     async with (
         Cluster(manifests=STATEFUL_SET, **LOCAL) as cluster,
         serving(cluster) as page,
-        browsing() as browser,
+        browsing(session) as browser,
     ):
         await browser.open(page.link)
         await click(browser, "#views button", "Resources")
@@ -62,9 +62,9 @@ async def test_a_polled_list_keeps_its_last_rows_after_a_stop():
         assert await browser.run(f"return {TEXT}", "#list", "dbdefault1/1")
 
 
-async def test_a_pending_pod_shows_the_reason_that_remains():
+async def test_a_pending_pod_shows_the_reason_that_remains(session):
     spec = {"nodeSelector": {"disk": "ssd"}, "containers": [{"name": "a", "image": "a"}]}
-    async with Cluster(**LOCAL) as cluster, serving(cluster) as page, browsing() as browser:
+    async with Cluster(**LOCAL) as cluster, serving(cluster) as page, browsing(session) as browser:
         await cluster.client.patch(
             "node/node-0", {"spec": {"taints": [{"key": "reserved", "effect": "NoSchedule"}]}}
         )
@@ -79,11 +79,11 @@ async def test_a_pending_pod_shows_the_reason_that_remains():
         await browser.until("!/taint/.test(document.querySelector('.why').textContent)")
 
 
-async def test_a_replaced_pod_keeps_its_own_events_and_yaml_and_links_to_its_successor():
+async def test_a_replaced_pod_keeps_its_own_events_and_yaml_and_links_to_its_successor(session):
     async with (
         Cluster(manifests=STATEFUL_SET, **LOCAL) as cluster,
         serving(cluster) as page,
-        browsing() as browser,
+        browsing(session) as browser,
     ):
         client = cluster.client
 
@@ -115,11 +115,11 @@ async def test_a_replaced_pod_keeps_its_own_events_and_yaml_and_links_to_its_suc
         assert not await browser.run(f"return {TEXT}", ".events", "Before")
 
 
-async def test_any_deleted_object_is_marked_also_after_a_reload():
+async def test_any_deleted_object_is_marked_also_after_a_reload(session):
     async with (
         Cluster(manifests=STATEFUL_SET, nodes=2, **LOCAL) as cluster,
         serving(cluster) as page,
-        browsing() as browser,
+        browsing(session) as browser,
     ):
         await browser.open(page.link)
         await click(browser, "#views button", "Resources")

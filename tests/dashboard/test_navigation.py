@@ -54,8 +54,12 @@ PODS = [
 ]
 
 
-async def test_a_reload_the_back_button_and_a_copied_address_show_the_same_view():
-    async with Cluster(manifests=PODS, **LOCAL) as cluster, serving(cluster) as page, browsing() as browser:
+async def test_a_reload_the_back_button_and_a_copied_address_show_the_same_view(session):
+    async with (
+        Cluster(manifests=PODS, **LOCAL) as cluster,
+        serving(cluster) as page,
+        browsing(session) as browser,
+    ):
         await browser.open(page.link)
         await enter(browser, "#namespace", "shop")
         await browser.press("/")
@@ -81,12 +85,12 @@ async def test_a_reload_the_back_button_and_a_copied_address_show_the_same_view(
         await browser.until(TEXT, ".facts", "shop")
 
 
-async def test_another_namespace_keeps_the_filter_and_the_order_and_search_takes_labels():
+async def test_another_namespace_keeps_the_filter_and_the_order_and_search_takes_labels(session):
     manifests = [*PODS, build_deployment("cart"), build_deployment("till")]
     async with (
         Cluster(manifests=manifests, **LOCAL) as cluster,
         serving(cluster) as page,
-        browsing() as browser,
+        browsing(session) as browser,
     ):
         await browser.open(page.link)
         await click(browser, "#filters button", "failing")
@@ -99,7 +103,7 @@ async def test_another_namespace_keeps_the_filter_and_the_order_and_search_takes
         await click(browser, "#filters button", "failing")
         for text, names in (
             ("team=payments", "web-a,web-a"),
-            ("team= shop/", "web-a,web-b"),
+            ("team shop/", "web-a,web-b"),
             ("team != payments, shop/", "db,web-b"),
             ("team in (a, payments-eu)", "web-b"),
             ("team notin (payments,payments-eu) web", "web-c"),
@@ -111,9 +115,13 @@ async def test_another_namespace_keeps_the_filter_and_the_order_and_search_takes
         await browser.until(f"{NAMES} == 'till'")
 
 
-async def test_a_reload_and_the_back_button_keep_the_scroll_position():
+async def test_a_reload_and_the_back_button_keep_the_scroll_position(session):
     pods = [build_pod(f"web-{number}") for number in range(80)]
-    async with Cluster(manifests=pods, **LOCAL) as cluster, serving(cluster) as page, browsing() as browser:
+    async with (
+        Cluster(manifests=pods, **LOCAL) as cluster,
+        serving(cluster) as page,
+        browsing(session) as browser,
+    ):
         await browser.open(page.link)
         await browser.until("(document.querySelector('#list').scrollTop = 900) == history.state?.scrollTop")
         await browser.call("POST", "/refresh")
@@ -124,8 +132,8 @@ async def test_a_reload_and_the_back_button_keep_the_scroll_position():
         await browser.until("document.querySelector('#list').scrollTop == 900")
 
 
-async def test_an_address_of_something_that_does_not_exist_says_so():
-    async with Cluster(**LOCAL) as cluster, serving(cluster) as page, browsing() as browser:
+async def test_an_address_of_something_that_does_not_exist_says_so(session):
+    async with Cluster(**LOCAL) as cluster, serving(cluster) as page, browsing(session) as browser:
         await browser.open(page.link)
         await browser.run(
             "location.search = 'view=resources&table=apis/a.example/v1/cakes&open=Pod//default/typo/'"
@@ -134,8 +142,12 @@ async def test_an_address_of_something_that_does_not_exist_says_so():
         await browser.until(TEXT, ".facts", "not found")
 
 
-async def test_ten_tabs_work_at_once_each_with_a_log():
-    async with Cluster(manifests=PODS, **LOCAL) as cluster, serving(cluster) as page, browsing() as browser:
+async def test_ten_tabs_work_at_once_each_with_a_log(session):
+    async with (
+        Cluster(manifests=PODS, **LOCAL) as cluster,
+        serving(cluster) as page,
+        browsing(session) as browser,
+    ):
         windows = []
         for _ in range(10):
             windows.append(await browser.open_window(page.link))
@@ -148,8 +160,12 @@ async def test_ten_tabs_work_at_once_each_with_a_log():
             await browser.until("document.querySelector('#connection').hidden")
 
 
-async def test_a_page_without_the_token_names_the_command_and_takes_the_link_in_the_same_tab():
-    async with Cluster(manifests=PODS, **LOCAL) as cluster, serving(cluster) as page, browsing() as browser:
+async def test_a_page_without_the_token_names_the_command_and_takes_the_link_in_the_same_tab(session):
+    async with (
+        Cluster(manifests=PODS, **LOCAL) as cluster,
+        serving(cluster) as page,
+        browsing(session) as browser,
+    ):
         address = page.link.partition("#")[0]
         for wrong in (address, f"{address}#token=wrong"):
             await browser.open(wrong)
@@ -164,12 +180,12 @@ async def test_a_page_without_the_token_names_the_command_and_takes_the_link_in_
         await browser.until(f"{ROWS}.length == 5")
 
 
-async def test_a_cause_of_ill_health_and_the_object_of_an_event_are_links():
+async def test_a_cause_of_ill_health_and_the_object_of_an_event_are_links(session):
     manifests = [build_deployment("cart", "app:404"), build_deployment("till")]
     async with (
         Cluster(manifests=manifests, **LOCAL) as cluster,
         serving(cluster) as page,
-        browsing() as browser,
+        browsing(session) as browser,
     ):
         await browser.open(page.link)
         await click(browser, "#views button", "Control plane")
@@ -185,12 +201,12 @@ async def test_a_cause_of_ill_health_and_the_object_of_an_event_are_links():
         await browser.until(TEXT, ".yaml pre", "team: cart")
 
 
-async def test_names_are_readable_on_a_phone():
+async def test_names_are_readable_on_a_phone(session):
     manifests = [build_deployment("recommendation-service"), build_pod("recommendation-5d8f7")]
     async with (
         Cluster(manifests=manifests, **STILL) as cluster,
         serving(cluster) as page,
-        browsing() as browser,
+        browsing(session) as browser,
     ):
         await browser.emulate_width(390)
         await browser.open(page.link)
@@ -205,7 +221,7 @@ async def test_names_are_readable_on_a_phone():
             assert await browser.run("return document.documentElement.scrollWidth") == 390
 
 
-async def test_the_tables_of_a_benchmarks_report_fit_their_cards_on_a_phone(tmp_path):
+async def test_the_tables_of_a_benchmarks_report_fit_their_cards_on_a_phone(session, tmp_path):
     rows = [
         Row(f"create: request to pod ready {each}", "ms", [12345.0, 23456.0, 34567.0])
         for each in ("p50", "p99")
@@ -215,7 +231,7 @@ async def test_the_tables_of_a_benchmarks_report_fit_their_cards_on_a_phone(tmp_
     (path := tmp_path / "report.html").write_text(
         report.page("run", [RunResult(benchmark="run", rows=rows, summary=summary)]), "utf-8"
     )
-    async with browsing() as browser:
+    async with browsing(session) as browser:
         await browser.emulate_width(390)
         await browser.open(path.as_uri())
         overflows = "return [...document.querySelectorAll(':has(> table)')].map(each => each.scrollWidth - each.clientWidth)"

@@ -73,7 +73,7 @@ async def run_cluster_until_stopped(
             await reporter.report_first()
             beside.append(partial(reporter.report_until_ready))
         if dashboard:
-            page = await _start_dashboard(running)
+            page = await _start_dashboard(running, cluster)
             facts["dashboard"] = page.link
         # The objects created during startup are long-lived, so the garbage collector can skip them.
         gc.freeze()
@@ -150,11 +150,17 @@ def _is_terminal_foreground_process() -> bool:
         return True
 
 
-async def _start_dashboard(running: Cluster) -> "Dashboard":
+async def _start_dashboard(running: Cluster, cluster: NamedCluster) -> "Dashboard":
     """Starts the dashboard server. Raises CommandError."""
     from kube.dashboard.server import Dashboard  # noqa: PLC0415  # lazy import: only --dashboard needs it
 
-    page = Dashboard(running)
+    if cluster.is_name_reserved:
+        advice = f"This command prints it: kube dashboard --name {cluster.name}"
+    else:
+        advice = (
+            'It is in the first lines that kube up printed, after "Open:", or under "dashboard" in its JSON.'
+        )
+    page = Dashboard(running, advice)
     try:
         await page.start()
     except ListenError as error:
@@ -171,7 +177,7 @@ async def _serve_dashboard_on_request(
         wanted.clear()
         try:
             async with AsyncExitStack() as parts:
-                page = await _start_dashboard(running)
+                page = await _start_dashboard(running, cluster)
                 parts.push_async_callback(page.stop)
                 cluster.write_info({**facts, "dashboard": page.link})
                 await asyncio.Event().wait()

@@ -120,7 +120,7 @@ class ObjectChecker:
                 await checkpoint()
         for group in sorted(groups, key=len, reverse=True)[:_MAX_COMPARED_OBJECTS]:
             if (verdict := fights.judge_updates(group)) is not None:
-                open_object_entry(ledger, group[0][1].object).record(*verdict)
+                open_object_entry(self._cluster, ledger, group[0][1].object).record(*verdict)
             await checkpoint()
 
     async def _explain_pods(self, troubled: list[TroubledPod]) -> None:

@@ -64,7 +64,7 @@ async def review_objects(  # noqa: PLR0917  # the inputs of one check
     starting: set[ObjectKey] = set()
     async for workload in _iterate(list(index.workloads.values())):
         top, pods, meta = workload.top, workload.pods, workload.top.metadata
-        entry = open_object_entry(ledger, top)
+        entry = open_object_entry(cluster, ledger, top)
         troubles = [
             (found, pod)
             async for pod in _iterate(pods)
@@ -120,7 +120,7 @@ async def _check_other_objects(
 ) -> None:
     async for service in _iterate(index.objects["Service"]):
         if service.spec.selector and service.spec.type != "ExternalName":
-            entry = open_object_entry(ledger, service)
+            entry = open_object_entry(cluster, ledger, service)
             ready = other_objects.judge_service(service, index, entry)
             if ready and cluster.config.image_rules:
                 await _check_target_ports(cluster, service, ready, index.now, entry)
@@ -130,7 +130,7 @@ async def _check_other_objects(
             for each in other_objects.iter_object_troubles(
                 obj, index, waits, starting, has_failing_metric=is_failing
             ):
-                open_object_entry(ledger, obj).record_trouble(*each)
+                open_object_entry(cluster, ledger, obj).record_trouble(*each)
 
 
 def _check_tracebacks(evidence: Evidence, pods: list[Pod], entry: HealthEntry, *, is_probed: bool) -> None:
@@ -204,9 +204,10 @@ async def _check_target_ports(
             entry.record_trouble(detail, seconds, START_SECONDS)
 
 
-def open_object_entry(ledger: Ledger, obj: Any) -> HealthEntry:
+def open_object_entry(cluster: CheckedCluster, ledger: Ledger, obj: Any) -> HealthEntry:
+    kind = cluster.api.loopback.resources().qualify_kind(obj.api_version.rpartition("/")[0], obj.kind)
     name = f"{obj.metadata.namespace}/{obj.metadata.name}".removeprefix("/").removeprefix("default/")
-    return ledger.open_entry("workloads", f"{obj.kind} {name}")
+    return ledger.open_entry("workloads", f"{kind} {name}")
 
 
 async def _iterate(objects: Sequence[Any]) -> AsyncIterator[Any]:

@@ -1,6 +1,8 @@
 // Read-only access to the cluster's API.
 
-import { reportDenial } from "./connection.js";
+import { setClock } from "./clock.js";
+import { getOutageSignal, isConnected, reportDenial } from "./connection.js";
+import { forgetResponse, recallResponse, rememberResponse } from "./last_known.js";
 
 export const TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io";
 const STORED = "token";
@@ -23,30 +25,50 @@ export function takeToken() {
 }
 
 export class Refused extends Error {
-  constructor(status, message) {
+  constructor(status, message, reason) {
     super(message);
     this.status = status;
+    this.reason = reason;
   }
 }
 
-/** Whether a request failed because the cluster is unreachable. That says nothing about its objects. */
-export const isOutage = (error) => !(error instanceof Refused) || error.status === 503;
+/** Whether a request failed because the cluster or its store is unreachable. That says nothing about its objects. */
+export const isOutage = (error) =>
+  !(error instanceof Refused) || [503, 504].includes(error.status) || error.reason === "ServerTimeout";
 
 /** Returns the response to a GET. Throws Refused with the server's message. */
 export async function read(path, { accept = "application/json", signal } = {}) {
   const headers = { Accept: accept, Authorization: `Bearer ${token}` };
   const answer = await fetch(path, { headers, signal });
-  if (answer.status === 401) reportDenial();
-  else localStorage.setItem(STORED, token); // only now, so that a wrong link does not lock out the other tabs
+  if (answer.headers.has("Cluster-Time")) setClock(1000 * answer.headers.get("Cluster-Time"));
+  // Only now, so that a wrong link does not lock out the other tabs.
+  if (answer.status !== 401) localStorage.setItem(STORED, token);
   if (answer.ok) return answer;
   const text = await answer.text();
-  let message = text;
+  if (answer.status === 401) reportDenial(text);
+  let status = { message: text };
   try {
-    message = JSON.parse(text).message;
+    status = JSON.parse(text);
   } catch {
     // the body is plain text
   }
-  throw new Refused(answer.status, message);
+  throw new Refused(answer.status, status.message, status.reason);
+}
+
+/** Returns the body of a GET, as JSON unless `as` is "text". While the banner shows an outage, the last one will do. */
+export async function readLastKnown(path, { as = "json", accept, signal }) {
+  try {
+    // Without a quorum, a request would wait long for its error.
+    const response = await read(path, { accept, signal: AbortSignal.any([signal, getOutageSignal()]) });
+    const body = await response[as]();
+    rememberResponse(path, body);
+    return body;
+  } catch (error) {
+    if (!isOutage(error)) forgetResponse(path);
+    const body = recallResponse(path);
+    if (body === undefined || isConnected() || signal.aborted) throw error;
+    return body;
+  }
 }
 
 /**

@@ -1,8 +1,10 @@
 // The page's copy of the cluster state. Watches update it, and it is drawn at most once per frame.
 
+import { read, TABLE } from "./api.js";
 import { reportConnection } from "./connection.js";
 import { sortable } from "./dom.js";
-import { follow } from "./follow.js";
+import { follow, toRows } from "./follow.js";
+import { lastState } from "./last_known.js";
 import { amounts, requests } from "./load.js";
 
 /** The states by which objects are counted and coloured. */
@@ -16,6 +18,8 @@ export const nodes = new Map();
 export const events = new Map();
 /** Those of the three maps that have not been listed yet. */
 export const loading = new Set([pods, nodes, events]);
+/** Those that lack some of the cluster's objects, because there are too many. */
+export const incomplete = new Set();
 const onNode = new Map();
 
 let changed = () => {};
@@ -30,13 +34,23 @@ export const podsByUid = (uids) => uids.map((uid) => pods.get(uid)).filter(Boole
 /** Compares two events. Their ages are rounded, so they can't give the order. */
 export const newestFirst = (one, other) => other.seen - one.seen || other.version - one.version;
 
-/** The newest events of an object, without those of an earlier or later one that has the same name. */
-export function eventsOf({ kind, namespace = "", name, uid }, most) {
+/** The events of an object, newest first, without those of another one that has the same name. */
+export function eventsOf({ kind, group = "", namespace = "", name, uid }) {
   function isAboutIt({ about }) {
     if (about.uid && uid) return about.uid === uid;
-    return about.kind === kind && about.name === name && (about.namespace ?? "") === namespace;
+    const isOfKind = about.kind === kind && (about.group ?? group) === group;
+    return isOfKind && about.name === name && (about.namespace ?? "") === namespace;
   }
-  return [...events.values()].filter(isAboutIt).sort(newestFirst).slice(0, most);
+  return [...events.values()].filter(isAboutIt).sort(newestFirst);
+}
+
+/** Adds an object's events to the page's copy, if that may lack them. */
+export async function completeEventsOf({ name }, signal) {
+  if (!incomplete.has(events)) return;
+  const query = new URLSearchParams({ fieldSelector: `involvedObject.name=${name}`, includeObject: "Object" });
+  const table = await (await read(`api/v1/events?${query}`, { accept: TABLE, signal })).json();
+  for (const { row, object } of toRows(table)) put(events, event(row, object));
+  changed();
 }
 
 /** Starts watching nodes, pods and events. `onChange` is called after changes. */
@@ -59,15 +73,30 @@ export function start(onChange) {
           drop(items, uid);
           changed();
         },
-        keepOnly(uids) {
+        keepOnly(uids, hasMore) {
           for (const uid of items.keys()) if (!uids.has(uid)) drop(items, uid);
-          loading.delete(items);
-          changed();
+          incomplete[hasMore ? "add" : "delete"](items);
+          finishLoading(plural, items);
         },
         connected: (works) => reportConnection(plural, works),
       }),
     ),
   );
+}
+
+function finishLoading(plural, items) {
+  loading.delete(items);
+  lastState.set(plural, items);
+  changed();
+}
+
+/** Fills the lists that have not loaded with what the page had before its reload. */
+export function restoreLastKnown() {
+  for (const [plural, items] of Object.entries({ nodes, pods, events })) {
+    if (!loading.has(items) || !lastState.has(plural)) continue;
+    for (const [, item] of lastState.get(plural)) put(items, item);
+    finishLoading(plural, items);
+  }
 }
 
 function put(items, item) {
@@ -80,6 +109,7 @@ function put(items, item) {
   if (items === events && items.size > 2 * MOST_EVENTS) {
     const oldest = [...items.values()].sort((one, other) => one.time - other.time);
     for (const { uid } of oldest.slice(0, MOST_EVENTS)) items.delete(uid);
+    incomplete.add(events);
   }
 }
 
@@ -87,14 +117,6 @@ function drop(items, uid) {
   const old = items.get(uid);
   items.delete(uid);
   if (items === pods) onNode.get(old?.node)?.delete(old);
-}
-
-const SECONDS = { d: 86_400, h: 3600, m: 60, s: 1 };
-
-/** Converts an age such as 5m30s to a timestamp. */
-function before(duration) {
-  const parts = [...duration.matchAll(/(\d+)([dhms])/g)];
-  return Date.now() - 1000 * parts.reduce((sum, [, number, unit]) => sum + number * SECONDS[unit], 0);
 }
 
 const known = (value) => (value === "<none>" ? "" : value);
@@ -159,38 +181,42 @@ function node(row, { metadata: { uid, name, labels, creationTimestamp }, spec, s
 }
 
 /** When an event last happened, in microseconds of the cluster's clock. */
-function lastSeen({ metadata, series, lastTimestamp, eventTime }) {
-  const stamp = series?.lastObservedTime ?? lastTimestamp ?? eventTime ?? metadata.creationTimestamp;
+function lastSeen({ metadata, series, lastTimestamp, firstTimestamp, eventTime }) {
+  const stamp = series?.lastObservedTime ?? lastTimestamp ?? firstTimestamp ?? eventTime ?? metadata.creationTimestamp;
   const time = 1000 * Date.parse(stamp);
   // Most timestamps have whole seconds, but a recorder ends the name with the nanoseconds of the first occurrence.
   const exact = Number.parseInt(metadata.name.split(".").at(-1), 16) / 1000;
   return Math.abs(exact - time) < 1e6 ? exact : time;
 }
 
-/** A kubelet gives its node's name in place of the uid. */
-function involved({ kind, apiVersion = "", namespace, name, uid }) {
-  const group = apiVersion.includes("/") ? apiVersion.split("/")[0] : "";
+/** A kubelet gives its node's name in place of the uid. Without an API version, the group is unknown. */
+function involved({ kind, apiVersion, namespace, name, uid }) {
+  const group = apiVersion?.replace(/\/?[^/]*$/, "");
   return { kind, group, namespace, name, uid: uid === name ? undefined : uid };
 }
 
 function event(row, object) {
   const { uid, name, namespace, labels, resourceVersion } = object.metadata;
+  const about = involved(object.involvedObject);
+  const isCustom = about.group?.includes(".") && !about.group.endsWith(".k8s.io");
+  const title = isCustom ? row.Object.replace("/", `.${about.group}/`) : row.Object;
+  const seen = lastSeen(object);
   return {
     kind: "Event",
     uid,
     namespace,
     name,
     labels,
-    title: row.Object,
-    about: involved(object.involvedObject),
+    title,
+    about,
     health: row.Type === "Normal" ? "running" : "failing",
     reason: row.Reason,
     message: row.Message.trim(),
     count: row.Count,
-    time: before(row["Last Seen"]),
-    seen: lastSeen(object),
+    time: 1000 * Math.floor(seen / 1e6),
+    seen,
     version: Number(resourceVersion),
-    key: sortable(`${namespace}/${row.Object}`),
-    text: `${namespace}/${row.Object} ${row.Reason} ${row.Message}`.toLowerCase(),
+    key: sortable(`${namespace}/${title}`),
+    text: `${namespace}/${row.Object} ${title} ${row.Reason} ${row.Message}`.toLowerCase(),
   };
 }

@@ -1,37 +1,51 @@
 // Whether the page shows the present. If it does not, a banner says why, and ages stop counting.
 
-import { freezeAges, setText } from "./dom.js";
+import { freezeAges, now } from "./clock.js";
+import { setText } from "./dom.js";
+import { lastState } from "./last_known.js";
 
-const NO_ACCESS =
-  "This page needs the cluster's current link. The command kube dashboard prints it, and a Python program has it " +
-  "in cluster.dashboard_link.";
+const NEXT_STEP =
+  "The tab Control plane shows the cause. If the cluster has stopped, start it again and open its new link.";
+export const NEVER_LOADED = "The cluster does not respond, and the page has no earlier copy of this.";
 
 const broken = new Set();
-let heardAt = Date.now();
-let lostAt = null;
-let isDenied = false;
+let hasReachedApi = false;
+let denial = null;
+let outage = new AbortController();
 
-/** `source` names one of the page's watches, or the health check. */
+export const isConnected = () => !broken.size;
+/** This signal is aborted while even the list of namespaces fails. A broken watch alone proves no outage of the API. */
+export const getOutageSignal = () => outage.signal;
+
+/** `source` names a list that the page follows, or the health check, which works without the API server too. */
 export function reportConnection(source, works) {
   if (works) broken.delete(source);
   else broken.add(source);
-  lostAt = broken.size ? (lostAt ?? heardAt) : null;
-  if (works) heardAt = Date.now();
+  if (broken.has("namespaces")) outage.abort();
+  else if (outage.signal.aborted) outage = new AbortController();
+  hasReachedApi ||= works && source !== "health";
+  if (hasReachedApi && isConnected()) lastState.set("time", now());
   show();
 }
 
-export function reportDenial() {
-  isDenied = true;
+/** `advice` says where the link is. Only the server knows how its cluster was started. */
+export function reportDenial(advice) {
+  denial = advice;
   show();
+}
+
+function describeOutage(time) {
+  const asOf = `as of ${new Date(time).toLocaleTimeString()} on its clock`;
+  const state = time ? `This is its last known state, ${asOf}.` : "The page has no earlier state.";
+  return `The cluster does not respond, and may have stopped. ${state} ${NEXT_STEP}`;
 }
 
 function show() {
   const banner = document.getElementById("connection");
-  document.body.classList.toggle("denied", isDenied);
-  document.body.classList.toggle("last-known", lostAt !== null);
-  freezeAges(lostAt);
-  banner.hidden = !isDenied && lostAt === null;
-  const time = new Date(lostAt).toLocaleTimeString();
-  const lost = `The cluster does not respond, and may have stopped. This is its last known state, as of ${time}.`;
-  setText(banner, isDenied ? NO_ACCESS : lost);
+  const time = lastState.get("time");
+  document.body.classList.toggle("denied", denial !== null);
+  document.body.classList.toggle("last-known", !isConnected());
+  freezeAges(isConnected() ? null : time);
+  banner.hidden = denial === null && isConnected();
+  setText(banner, denial ?? describeOutage(time));
 }

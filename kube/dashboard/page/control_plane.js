@@ -4,6 +4,7 @@ import { poll, read, Refused } from "./api.js";
 import { drawCharts } from "./charts.js";
 import { count, make, number, update } from "./dom.js";
 import { refreshHealth, showHealth, showSilence } from "./health.js";
+import { lastState } from "./last_known.js";
 
 const PAUSE = 1000;
 const MOST_NOTES = 4;
@@ -154,7 +155,9 @@ function drawActors({ actors, kubelets, requestsPerSecond }) {
       const rate = path === "/api-server" ? [number(requestsPerSecond), small(" requests")] : undefined;
       return drawActor(actor, path.slice(level ? parent.length + 1 : 1), level, rate);
     });
-  if (kubelets.count) rows.push(drawActor(kubelets, `${count(kubelets.count, "kubelet")} in total`, 0));
+  const listed = kubelets.items.length;
+  const which = listed && listed < kubelets.count ? `, and the ${listed} busiest` : "";
+  if (kubelets.count) rows.push(drawActor(kubelets, `${count(kubelets.count, "kubelet")} in total${which}`, 0));
   return [...rows, ...kubelets.items.map((actor) => drawActor(actor, actor.path.slice(1), 1))];
 }
 
@@ -177,7 +180,8 @@ function drawWatch(watch) {
 function draw(report) {
   const queues = listQueues(report);
   const notes = queues.slice(0, MOST_NOTES).map(({ health, text }) => make("li", { "data-health": health }, text));
-  showHealth(report.health);
+  if (queues.length > MOST_NOTES)
+    notes.push(make("li", {}, `Work waits in ${count(queues.length - MOST_NOTES, "more place")}.`));
   update("#diagram", drawDiagram(report, [...listFailingStages(report.health), ...queues]));
   update("#charts", drawCharts(report));
   update("#load", notes);
@@ -195,12 +199,16 @@ export function followControlPlane(section, signal) {
   async function refresh() {
     try {
       const timeout = AbortSignal.timeout(10 * PAUSE);
-      draw(await (await read("debug/control-plane", { signal: timeout })).json());
+      const report = await (await read("debug/control-plane", { signal: timeout })).json();
+      lastState.set("report", report);
+      showHealth(report.health);
+      draw(report);
       section.classList.remove("stale");
     } catch (error) {
       section.classList.add("stale");
+      if (lastState.has("report") && !section.querySelector("tbody tr")) draw(lastState.get("report"));
       if (error instanceof Refused) await refreshHealth();
-      else showSilence(error.message);
+      else showSilence();
     }
   }
   section.classList.add("stale");

@@ -1,17 +1,17 @@
 // The details panel for one object.
 
-import { isOutage, poll, read } from "./api.js";
-import { events, eventsOf, nodes, pods, podsOf } from "./cluster.js";
-import { age, byName, count, isKnown, make, setText } from "./dom.js";
+import { isOutage, poll, read, readLastKnown } from "./api.js";
+import { age } from "./clock.js";
+import { completeEventsOf, events, eventsOf, nodes, pods, podsOf } from "./cluster.js";
+import { byName, count, isKnown, make, makeNote, setText } from "./dom.js";
 import { explanation, finding } from "./explanation.js";
 import { logSection } from "./log.js";
-import { objectSections } from "./object.js";
+import { describeObject, objectSections } from "./object.js";
 import { go, linkTo, open } from "./place.js";
 import { serviceSection } from "./services.js";
 import { hasPods, mergedLogs } from "./workload.js";
 
 const MOST_PODS = 200;
-const MOST_EVENTS = 8;
 const panel = document.getElementById("details");
 
 const WATCHED = { Pod: pods, Node: nodes, Event: events };
@@ -29,6 +29,8 @@ function findWatched({ kind, group, namespace = "", name, uid }) {
   return [...(items?.values() ?? [])].find((each) => each.name === name && (each.namespace ?? "") === namespace);
 }
 
+export const getOpenUid = () => shown?.uid;
+
 /** `object` has a kind, a group, a namespace, a name and perhaps a uid. */
 export function openDetails(object) {
   const watched = findWatched(object);
@@ -43,6 +45,8 @@ export function openDetails(object) {
   panel.replaceChildren(header, ...PARTS[type](shown));
   panel.hidden = false;
   panel.scrollTop = 0;
+  const { signal } = ending;
+  poll(signal, () => completeEventsOf(object, signal));
   refreshDetails();
 }
 
@@ -64,7 +68,7 @@ export function refreshDetails() {
     else if (type !== "Other") markDeleted();
   }
   showFacts();
-  if (shown.status === "deleted") showSuccessor(findWatched({ ...shown, uid: "" }));
+  if (shown.status === "deleted" && type !== "Other") showSuccessor(findWatched({ ...shown, uid: "" }));
   if (type === "Node") showNode();
   if (type !== "Event") showEvents();
 }
@@ -73,7 +77,6 @@ export function refreshDetails() {
 function onRead(found) {
   if (!found || (shown.uid && shown.uid !== found.uid)) {
     markDeleted();
-    showSuccessor(found);
   } else if (type === "Other" && !shown.time) {
     const { group, namespace, uid, created } = found;
     const isGroupNew = shown.group !== group;
@@ -85,9 +88,16 @@ function onRead(found) {
 
 function markDeleted() {
   ending.abort();
+  ending = new AbortController();
   shown = { ...shown, status: "deleted" };
   for (const section of panel.querySelectorAll(".conditions, .family, .addresses, .pods")) section.hidden = true;
   if (type === "Pod") explainDeletion(shown, panel.querySelector(".why")).catch(() => {});
+  if (type === "Other") followSuccessor(shown, ending.signal);
+}
+
+/** No watch reports a new object of this kind. */
+function followSuccessor(object, signal) {
+  poll(signal, async () => showSuccessor(await describeObject(object, signal)));
 }
 
 async function explainDeletion({ namespace, name }, section) {
@@ -98,8 +108,9 @@ async function explainDeletion({ namespace, name }, section) {
 
 function showSuccessor(found) {
   const line = panel.querySelector(".successor");
-  if (found && !isKnown(line, [found.uid]))
-    line.replaceChildren(linkTo({ ...shown, uid: found.uid }, `A new ${shown.kind} has this name.`));
+  const uid = found?.uid === shown.uid ? undefined : found?.uid;
+  if (isKnown(line, [uid])) return;
+  line.replaceChildren(uid ? linkTo({ ...shown, uid }, `A new ${shown.kind} has this name.`) : "");
 }
 
 function showFacts() {
@@ -153,7 +164,7 @@ function eventSection() {
 }
 
 function showEvents() {
-  const found = eventsOf(shown, MOST_EVENTS);
+  const found = eventsOf(shown);
   const section = panel.querySelector(".events");
   section.hidden = !found.length;
   if (
@@ -174,13 +185,13 @@ function showEvents() {
 }
 
 /** The answer depends on nodes, volumes and other pods too, so no change of the pod shows when it is outdated. */
-function followExplanation({ namespace, name }, places, signal) {
+function followExplanation({ namespace, name, uid }, places, signal) {
   /** It never changes once the pod has a node. */
   let decision = null;
   poll(signal, async () => {
-    const query = new URLSearchParams({ namespace, name: `pod/${name}`, ...(decision && { decision: "known" }) });
+    const query = new URLSearchParams({ namespace, name: `pod/${name}`, uid, ...(decision && { decision: "known" }) });
     try {
-      const answer = await (await read(`why?${query}`, { signal })).json();
+      const answer = await readLastKnown(`why?${query}`, { signal });
       answer.decision ??= decision;
       if (answer.pod?.node) decision = answer.decision;
       if (isKnown(places[0], [JSON.stringify([answer.pod?.findings, answer.pod?.notes, answer.decision])])) return;
@@ -226,4 +237,5 @@ function showPods(section, members) {
     return button;
   });
   section.replaceChildren(make("h3", {}, count(found.length, "pod")), ...buttons);
+  if (found.length > MOST_PODS) section.append(makeNote(`These are the first ${MOST_PODS}.`));
 }

@@ -14,26 +14,12 @@ export function setText(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
-const UNITS = [
-  [86400, "d"],
-  [3600, "h"],
-  [60, "m"],
-  [1, "s"],
-];
+/** Control sequences such as colours, and commands such as hyperlinks and window titles. */
+const TERMINAL_CODES = /\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b\n]*(?:\x07|\x1b\\)|[ -/]*[0-~])/g;
 
-let frozenAt = null;
+export const stripTerminalCodes = (text) => text.replace(TERMINAL_CODES, "");
 
-/** Stops all ages at a timestamp, or lets them count again after null. */
-export function freezeAges(moment) {
-  frozenAt = moment;
-}
-
-/** The time since a timestamp, in its largest unit, such as 5m. */
-export function age(moment) {
-  const seconds = Math.max(0, Math.floor(((frozenAt ?? Date.now()) - moment) / 1000));
-  const [size, unit] = UNITS.find(([each]) => seconds >= 2 * each) ?? [1, "s"];
-  return `${Math.floor(seconds / size)}${unit}`;
-}
+export const makeNote = (text) => make("p", { className: "note" }, text);
 
 export function count(number, thing) {
   return `${number.toLocaleString("en")} ${thing}${number === 1 ? "" : "s"}`;

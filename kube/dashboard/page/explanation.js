@@ -1,26 +1,24 @@
 // Renders the response of `/why`: what is wrong with a pod, and why it is on its node.
 
-import { make } from "./dom.js";
+import { make, makeNote, stripTerminalCodes } from "./dom.js";
 
 /** Returns the findings and the scheduling decision, which go in different parts of the panel. */
 export function explanation({ pod, deleted, decision }) {
   const findings = [...deleted, ...(pod?.findings ?? [])];
-  return [[...findings.map(finding), ...(pod?.notes ?? []).map(note)], decision ? about(decision) : []];
+  return [[...findings.map(finding), ...(pod?.notes ?? []).map(makeNote)], decision ? about(decision) : []];
 }
 
 const SCORES =
   "A plugin's raw score is scaled to between 0 and 100, and multiplied by its weight. " +
   "Only the weighted scores add up to the total.";
 
-const note = (text) => make("p", { className: "note" }, text);
-
 export function finding({ reason, text, advice, lines }) {
   return make(
     "article",
     { className: "finding" },
     make("h3", {}, reason),
-    make("p", {}, text),
-    lines.length ? make("pre", {}, lines.join("\n")) : null,
+    make("p", {}, stripTerminalCodes(text)),
+    lines.length ? make("pre", {}, stripTerminalCodes(lines.join("\n"))) : null,
     advice ? make("p", { className: "advice" }, advice) : null,
   );
 }
@@ -30,10 +28,10 @@ function about(decision) {
     make("h3", {}, decision.title),
     decision.nodes.length ? scores(decision) : null,
     decision.reasons.length ? make("ul", {}, decision.reasons.map(reason)) : null,
-    decision.moreReasons ? note(`There are ${decision.moreReasons} more reasons.`) : null,
+    decision.moreReasons ? makeNote(`There are ${decision.moreReasons} more reasons.`) : null,
     ...decision.shortages.map((text) => make("p", {}, text)),
-    decision.state ? note(`${SCORES} ${decision.state}`) : null,
-    ...decision.notes.map(note),
+    decision.state ? makeNote(`${SCORES} ${decision.state}`) : null,
+    ...decision.notes.map(makeNote),
   ].filter(Boolean);
 }
 

@@ -7,10 +7,18 @@ const GONE = 410;
 const SHORTEST_PAUSE = 250;
 const LONGEST_PAUSE = 10_000;
 
+/** Returns each row's cells by the names of their columns, and its object. */
+export function toRows(table, columns = table.columnDefinitions) {
+  return (table.rows ?? []).map(({ cells, object }) => {
+    const row = Object.fromEntries(columns.map(({ name }, index) => [name, cells[index]]));
+    return { row, object, metadata: object.metadata };
+  });
+}
+
 /**
  * Runs until the server rejects the token. `take` gets rows that are new or have changed, `remove` the uid of
- * an object, and `keepOnly` the uids of all objects after a list. A list ends after `most` objects. With
- * `includeObject`, a row has the whole object and not only its metadata.
+ * an object, and `keepOnly` the uids of all objects after a list, and whether the list ended early, as it does after
+ * `most` objects. With `includeObject`, a row has the whole object and not only its metadata.
  */
 export async function follow(plural, options) {
   const { most = Infinity, includeObject = "Metadata", take, remove, keepOnly, connected } = options;
@@ -18,12 +26,9 @@ export async function follow(plural, options) {
   let pause = SHORTEST_PAUSE;
   let version;
 
-  function* rows(table) {
-    if (table.columnDefinitions?.length) columns = table.columnDefinitions.map(({ name }) => name);
-    for (const { cells, object } of table.rows ?? []) {
-      const row = Object.fromEntries(columns.map((name, index) => [name, cells[index]]));
-      yield { row, object, metadata: object.metadata };
-    }
+  function rows(table) {
+    if (table.columnDefinitions?.length) columns = table.columnDefinitions;
+    return toRows(table, columns);
   }
 
   async function list() {
@@ -32,12 +37,12 @@ export async function follow(plural, options) {
     do {
       const query = new URLSearchParams({ limit: PAGE, includeObject, ...(more && { continue: more }) });
       const table = await (await read(`api/v1/${plural}?${query}`, { accept: TABLE })).json();
-      const found = [...rows(table)];
+      const found = rows(table);
       for (const { metadata } of found) uids.add(metadata.uid);
       take(found);
       ({ continue: more, resourceVersion: version } = table.metadata);
     } while (more && uids.size < most);
-    keepOnly(uids);
+    keepOnly(uids, Boolean(more));
   }
 
   function watch() {

@@ -1,7 +1,7 @@
 // The log of a pod's container, kept up to date while its panel is open.
 
-import { isOutage, poll, read } from "./api.js";
-import { isKnown, make } from "./dom.js";
+import { isOutage, poll, readLastKnown } from "./api.js";
+import { isKnown, make, makeNote, number, stripTerminalCodes } from "./dom.js";
 
 const TAIL_LINES = 1000;
 const PAUSE = 1000;
@@ -14,27 +14,32 @@ export function logSection({ namespace, name, uid }, signal) {
   const choice = make("select", { ariaLabel: "Container" });
   const output = make("pre", { role: "log", tabIndex: 0 });
   const header = make("header", {}, make("h3", {}, "Log"), choice);
-  const section = make("section", { className: "log", ariaLabel: "Log", hidden: true }, header, output);
+  const note = makeNote(`These are the last ${number(TAIL_LINES)} lines. kubectl logs prints all.`);
+  const section = make("section", { className: "log", ariaLabel: "Log", hidden: true }, header, output, note);
   let chosen;
 
   async function refresh() {
-    const { metadata, spec, status } = await (await read(path, { signal })).json();
+    const { metadata, spec, status } = await readLastKnown(path, { signal });
     if (metadata.uid !== uid || !spec.nodeName) return;
     const statuses = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
     showContainers(choice, spec, statuses);
     const shown = (choice.value = chosen ?? (statuses.find(hasFailed) ?? spec.containers[0]).name);
     const [container, previous] = shown.split(" ");
-    const query = new URLSearchParams({ container, tailLines: TAIL_LINES, previous: Boolean(previous) });
+    // One more line than is shown tells whether the log is longer.
+    const query = new URLSearchParams({ container, tailLines: TAIL_LINES + 1, previous: Boolean(previous) });
     let text;
     try {
-      text = (await (await read(`${path}/log?${query}`, { signal })).text()) || "The log is empty.";
+      text = (await readLastKnown(`${path}/log?${query}`, { as: "text", signal })) || "The log is empty.";
     } catch (error) {
       const isEnding = metadata.deletionTimestamp || error.status === 404;
       if (isOutage(error) || isEnding) return;
       text = error.message;
     }
     section.hidden = false;
-    if (shown === choice.value) print(output, text);
+    if (shown !== choice.value) return;
+    const lines = stripTerminalCodes(text).split(/(?<=\n)/);
+    note.hidden = lines.length <= TAIL_LINES;
+    print(output, lines.slice(-TAIL_LINES).join(""));
   }
 
   choice.addEventListener("change", () => {

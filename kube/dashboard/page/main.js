@@ -1,18 +1,23 @@
 // The page's entry point. It draws the view, the search and the panel that the address names.
 
-import { poll, read, TABLE, takeToken } from "./api.js";
-import { HEALTH, loading, start } from "./cluster.js";
-import { reportDenial } from "./connection.js";
+import { isOutage, poll, read, TABLE, takeToken } from "./api.js";
+import { HEALTH, incomplete, loading, restoreLastKnown, start } from "./cluster.js";
+import { isConnected, NEVER_LOADED, reportConnection } from "./connection.js";
 import { followControlPlane } from "./control_plane.js";
-import { closeDetails, openDetails, refreshDetails } from "./details.js";
+import { closeDetails, getOpenUid, openDetails, refreshDetails } from "./details.js";
 import { isKnown, make, setText } from "./dom.js";
 import { followHealth } from "./health.js";
+import { lastState, prepareForReload } from "./last_known.js";
 import { NodeMap } from "./map.js";
 import { followPlace, go, open, parseObject, readPlace } from "./place.js";
 import { followKinds } from "./resources.js";
+import { searchItems } from "./search.js";
 import { followServices } from "./services.js";
 import { VIEWS } from "./views.js";
 import { VirtualList } from "./virtual_list.js";
+
+const TIMEOUT = 10_000;
+const INCOMPLETE = "The cluster has more events than this list holds. An object's panel shows all of its own.";
 
 const element = (id) => document.getElementById(id);
 const search = element("search");
@@ -25,7 +30,6 @@ const filters = {};
 let place = {};
 let tab;
 let view;
-let namespaces = [];
 let polls = new AbortController();
 
 function showPlace() {
@@ -61,9 +65,16 @@ function chooseTab(name) {
   if (name !== tab) go({ view: name, only: "", sort: "", ...(name === "controlPlane" && { open: "" }) });
 }
 
-/** A newer table with the same columns keeps the selection and the scroll position. */
+/**
+ * A newer table with the same columns keeps the selection and the scroll position. Each of its `widths` has a
+ * column's minimum in pixels, and its share of the rest.
+ */
 function showTable(table) {
-  element("overview").style.setProperty("--widths", table.widths);
+  const { widths = [] } = table;
+  const { style } = element("overview");
+  style.setProperty("--widths", widths.map(([least, share]) => `minmax(${least}px, ${share}fr)`).join(" "));
+  style.setProperty("--least-width", `${widths.reduce((sum, [least]) => sum + least, 0)}px`);
+  style.setProperty("--gaps", widths.length - 1);
   if (table.id === view.id) view = table;
   else showView(table);
   draw();
@@ -79,44 +90,30 @@ function showView(next) {
   });
   element("columns").className = view.widths ? "resources" : tab;
   element("columns").replaceChildren(...columns);
-  element("list").className = view.width ? "tiles" : "";
+  element("list").className = view.width ? "tiles" : element("columns").className;
   list.show(tab === "map" ? null : { ...view, open }, history.state?.scrollTop);
 }
 
 const inNamespace = ({ items }) =>
   [...items.values()].filter(({ namespace }) => !place.namespace || !namespace || namespace === place.namespace);
 
-/** A term is a word, or a requirement of a label selector, such as team=payments, team= or team notin (a, b). */
-function parseSearch(text) {
-  const tidy = text.toLowerCase().replaceAll(/\s+(!=|==?)\s*/g, "$1");
-  return (tidy.match(/[^\s,]+\s+(?:not)?in\s*\([^)]*\)|[^\s,]+/g) ?? []).map(toMatcher);
-}
-
-function toMatcher(term) {
-  const [, key, operator, rest = ""] = term.match(/^(.+?)(!=|==?|\s+(?:not)?in\s*\()([^)]*)/) ?? [];
-  const values = rest.split(/[\s,]+/).filter(Boolean);
-  const isLabel = ([name, text]) => name.toLowerCase() === key && (!rest || values.includes(text.toLowerCase()));
-  const hasLabel = (labels) => Object.entries(labels ?? {}).some(isLabel);
-  if (/!=|notin/.test(operator)) return ({ labels }) => !hasLabel(labels);
-  return ({ text, labels }) => text.includes(term) || hasLabel(labels);
-}
-
 function describeEmptyList(all) {
-  if (view.problem || loading.has(view.items)) return view.problem ?? "…";
+  if (view.problem) return view.problem;
+  if (view.isPlaceholder || loading.has(view.items)) return isConnected() ? "…" : NEVER_LOADED;
   if (all.length) return "Nothing matches.";
   return place.namespace && !picker.disabled ? `No objects in the namespace ${place.namespace}.` : "No objects.";
 }
 
 function draw() {
-  const matchers = parseSearch(place.search);
+  if (!isConnected()) restoreLastKnown();
   const only = Object.hasOwn(view.states, place.only) ? place.only : "";
   const sorted = Math.max(0, view.columns.findIndex(([title, compare]) => compare && title === place.sort));
   [...element("columns").children].forEach((column, at) => column.setAttribute("aria-pressed", at === sorted));
   const all = inNamespace(view);
-  const found = all.filter((item) => matchers.every((matches) => matches(item)));
+  const { found, notes } = searchItems(all, place.search);
   const counts = Object.fromEntries(HEALTH.map((health) => [health, 0]));
   for (const { health } of found) counts[health]++;
-  element("filters").hidden = !Object.keys(view.states).length;
+  element("filters").hidden = !Object.keys(view.states).length || loading.has(view.items);
   for (const health of HEALTH) {
     filters[health].hidden = !(health in view.states);
     setText(filters[health].firstChild, counts[health].toLocaleString("en"));
@@ -125,26 +122,40 @@ function draw() {
   }
   const shown = only ? found.filter(({ health }) => health === only) : found;
   (tab === "map" ? map : list).items = shown.sort(view.columns[sorted]?.[1]);
-  element("overview").classList.toggle("last-known", Boolean(view.isOld));
   element("empty").hidden = shown.length > 0;
   setText(element("empty"), describeEmptyList(all));
-  element("note").hidden = !view.note;
-  setText(element("note"), view.note ?? "");
+  const note = [view.note, incomplete.has(view.items) && INCOMPLETE, ...notes].filter(Boolean).join(" ");
+  element("note").hidden = !note;
+  setText(element("note"), note);
   for (const name of ["pods", "nodes", "events"].filter((each) => !loading.has(VIEWS[each].items)))
     setText(tabs[name].lastChild, inNamespace(VIEWS[name]).length.toLocaleString("en"));
-  refreshDetails();
+  drawPanel();
 }
 
+function drawPanel() {
+  refreshDetails();
+  (tab === "map" ? map : list).opened = getOpenUid();
+}
+
+/** This also shows whether the API works. A watch stays open and silent while the store has no quorum. */
 async function loadNamespaces() {
-  if (tab === "controlPlane" && namespaces.length) return; // that tab has no picker
-  const { rows } = await (await read("api/v1/namespaces?includeObject=None", { accept: TABLE })).json();
-  namespaces = rows.map(({ cells }) => cells[0]);
-  showNamespaces();
+  // That tab has no picker, and would count the page's requests.
+  if (tab === "controlPlane" && isConnected() && lastState.has("namespaces")) return;
+  try {
+    const options = { accept: TABLE, signal: AbortSignal.timeout(TIMEOUT) };
+    const { rows } = await (await read("api/v1/namespaces?includeObject=None", options)).json();
+    lastState.set("namespaces", rows.map(({ cells }) => cells[0]));
+    reportConnection("namespaces", true);
+    showNamespaces();
+  } catch (error) {
+    reportConnection("namespaces", !isOutage(error));
+    plan();
+  }
 }
 
 /** The chosen namespace stays in the picker after it is deleted. */
 function showNamespaces() {
-  const names = [...new Set([...namespaces, place.namespace])].filter(Boolean).sort();
+  const names = [...new Set([...(lastState.get("namespaces") ?? []), place.namespace])].filter(Boolean).sort();
   if (!isKnown(picker, names))
     picker.replaceChildren(picker.firstChild, ...names.map((name) => make("option", {}, name)));
   if (picker.value !== place.namespace) picker.value = place.namespace;
@@ -192,6 +203,7 @@ search.addEventListener("input", () => {
 element("list").addEventListener("scrollend", ({ target: { scrollTop } }) => {
   if (scrollTop || list.hasItems) history.replaceState({ scrollTop }, "");
 });
+element("list").addEventListener("scroll", ({ target }) => element("columns").scrollTo(target.scrollLeft, 0));
 picker.addEventListener("change", () => go({ namespace: picker.value }));
 document.addEventListener("keydown", (event) => {
   if (event.key === "Escape") go({ open: "" });
@@ -213,7 +225,7 @@ search.addEventListener("keydown", (event) => {
 
 function countAges() {
   list.draw();
-  refreshDetails();
+  drawPanel();
 }
 
 async function showVersion() {
@@ -224,10 +236,12 @@ async function showVersion() {
 if (takeToken()) {
   element("connection").hidden = true;
   followPlace(showPlace);
-  start(plan).catch(reportDenial);
+  prepareForReload();
+  start(plan).catch(() => {}); // the banner shows that the token was rejected
   showVersion().catch(() => {});
   poll(new AbortController().signal, loadNamespaces);
   setInterval(countAges, 1000);
 } else {
-  reportDenial();
+  // The refusal says where the link is.
+  read("health").catch((error) => reportConnection("health", !isOutage(error)));
 }

@@ -34,6 +34,11 @@ export class NodeMap {
     this.#draw();
   }
 
+  /** Highlights the node whose panel is open. */
+  set opened(uid) {
+    for (const square of this.#element.querySelectorAll("button")) square.ariaCurrent = square.node.uid === uid;
+  }
+
   #draw() {
     const element = this.#element;
     if (element.hidden) return;

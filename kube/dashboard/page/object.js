@@ -1,34 +1,45 @@
 // The panel's sections for any object: its conditions, its owners and dependents, and its YAML.
 
-import { isOutage, poll, read } from "./api.js";
+import { isOutage, poll, readLastKnown } from "./api.js";
 import { pods } from "./cluster.js";
-import { isKnown, make } from "./dom.js";
+import { NEVER_LOADED } from "./connection.js";
+import { isKnown, make, makeNote } from "./dom.js";
 import { open } from "./place.js";
+
+/** Returns the server's description of whatever has the object's name, or null. */
+export async function describeObject({ kind, group = "", namespace = "", name, uid = "" }, signal) {
+  // The server ignores the uid. It keeps the last known description of an earlier object from being used.
+  const query = new URLSearchParams({ kind, group, namespace, name, uid });
+  try {
+    return await readLastKnown(`object?${query}`, { signal });
+  } catch (error) {
+    if (error.status === 404) return null;
+    throw error;
+  }
+}
 
 /**
  * Returns three sections that update until the signal aborts. `onRead` is called with the description of whatever
  * has the object's name, or with null. If that is not the object, the sections keep their last content.
  */
 export function objectSections(item, onRead, signal) {
-  const { kind, group = "", namespace = "", name } = item;
   const section = (className, ariaLabel) => make("section", { className, ariaLabel, hidden: true });
   const conditions = section("conditions", "Conditions");
   const family = section("family", "Owners and dependents");
   const yaml = section("yaml", "YAML");
-  const query = new URLSearchParams({ kind, group, namespace, name });
   poll(signal, async () => {
     try {
-      const found = await (await read(`object?${query}`, { signal })).json();
+      const found = await describeObject(item, signal);
       onRead(found);
       if (signal.aborted) return;
       showConditions(conditions, found.status?.conditions);
-      showFamily(family, item, found);
+      showFamily(family, { ...item, label: found.label }, found);
       if (!isKnown(yaml, [found.yaml])) yaml.replaceChildren(...yamlParts(found.yaml));
     } catch (error) {
-      if (error.status === 404) return onRead(null);
-      if (isOutage(error)) return;
+      if (signal.aborted || (isOutage(error) && !yaml.hidden)) return;
+      const message = isOutage(error) ? NEVER_LOADED : error.message;
       conditions.hidden = family.hidden = true;
-      if (!isKnown(yaml, [error.message])) yaml.replaceChildren(make("p", {}, error.message));
+      if (!isKnown(yaml, [message])) yaml.replaceChildren(make("p", {}, message));
     }
     yaml.hidden = false;
   });
@@ -60,7 +71,7 @@ function showFamily(section, item, { owners, dependents, notes }) {
     const pod = pods.get(each.uid);
     const state = make("small", {}, each.missing ? "does not exist" : pod?.status);
     if (pod) state.dataset.health = pod.health;
-    const button = make("button", {}, make("small", {}, each.kind), make("span", {}, each.name), state);
+    const button = make("button", {}, make("small", {}, each.label), make("span", {}, each.name), state);
     button.disabled = each === item || each.missing;
     button.ariaCurrent = each === item;
     button.style.setProperty("--level", level);
@@ -70,7 +81,7 @@ function showFamily(section, item, { owners, dependents, notes }) {
   section.replaceChildren(
     make("h3", {}, "Owners and dependents"),
     make("div", {}, buttons),
-    ...notes.map((text) => make("p", { className: "note" }, text)),
+    ...notes.map(makeNote),
   );
 }
 

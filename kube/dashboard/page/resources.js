@@ -1,11 +1,13 @@
 // Objects of any kind, with the columns of the server's table, and the list of kinds beside them.
 
-import { isOutage, poll, read, TABLE } from "./api.js";
+import { isOutage, poll, readLastKnown, TABLE } from "./api.js";
 import { nodes, pods } from "./cluster.js";
+import { isConnected, NEVER_LOADED } from "./connection.js";
 import { byName, isKnown, make, setText, sortable } from "./dom.js";
 import { go } from "./place.js";
 
 const MOST = 5000;
+const PIXELS_PER_CHARACTER = 8;
 const FIRST = ["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob", "Service", "ConfigMap", "Secret"];
 
 /**
@@ -15,7 +17,7 @@ const FIRST = ["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob", "Serv
 export function followKinds(element, { namespace, table }, show, signal) {
   let isFollowing = false;
   poll(signal, async () => {
-    const kinds = await (await read(`kinds?${new URLSearchParams({ namespace })}`, { signal })).json();
+    const kinds = await readLastKnown(`kinds?${new URLSearchParams({ namespace })}`, { signal });
     const keys = kinds.map(({ path, count }) => [path, count === 0]);
     if (!isKnown(element, keys)) element.replaceChildren(...groups(kinds));
     for (const { path, count } of kinds) {
@@ -25,7 +27,8 @@ export function followKinds(element, { namespace, table }, show, signal) {
     }
     const kind = kinds.find(({ path }) => path === table);
     if (!table) return go({ table: element.querySelector("button").value }, { replace: true });
-    if (!kind) return isFollowing || show(problemView(`The cluster has no kind at ${table}.`));
+    const problem = `The cluster has no kind at ${table}. Its CRD may have been deleted.`;
+    if (!kind) return isFollowing || show(problemView(problem));
     if (!isFollowing) followTable(kind, namespace, show, signal);
     isFollowing = true;
   });
@@ -36,7 +39,7 @@ function groups(kinds) {
   const others = kinds.filter((each) => !each.custom && !isFirst(each));
   others.sort((one, other) => one.kind.localeCompare(other.kind));
   const button = (kind) => {
-    const made = make("button", { value: kind.path }, make("span", {}, kind.kind), make("small"));
+    const made = make("button", { value: kind.path }, make("span", {}, kind.label), make("small"));
     made.title = [kind.kind, kind.group].filter(Boolean).join(".");
     made.addEventListener("click", () => go({ table: kind.path, sort: "" }));
     return made;
@@ -52,22 +55,30 @@ function groups(kinds) {
 function followTable(kind, namespace, show, signal) {
   const query = new URLSearchParams({ limit: MOST });
   if (kind.namespaced && namespace) query.set("fieldSelector", `metadata.namespace=${namespace}`);
-  const load = async () => view(kind, await (await read(`${kind.path}?${query}`, { accept: TABLE, signal })).json());
-  pollTable(signal, show, load);
+  pollTable(signal, show, async () => {
+    try {
+      return view(kind, await readLastKnown(`${kind.path}?${query}`, { accept: TABLE, signal }));
+    } catch (error) {
+      if (error.status !== 404) throw error;
+      return problemView(`The CRD of ${kind.kind}.${kind.group} was deleted, or no longer serves this version.`);
+    }
+  });
 }
 
 const problemView = (problem) => ({ ...textRows([]), id: "problem", items: new Map(), columns: [], problem });
 
 /** Calls `show` with each view that `load` returns. During an outage the last one stays, and says that it is old. */
 export function pollTable(signal, show, load) {
+  const markOld = (table) => ({ ...table, note: `This is the last known list. ${table.note ?? ""}` });
   let last;
   poll(signal, async () => {
     let next;
     try {
-      next = last = await load();
+      last = await load();
+      next = isConnected() ? last : markOld(last);
     } catch (error) {
-      if (last && isOutage(error)) next = { ...last, isOld: true, note: "This is the last known list." };
-      else next = problemView(error.message);
+      if (!isOutage(error)) next = problemView(error.message);
+      else next = last ? markOld(last) : problemView(NEVER_LOADED);
     }
     if (!signal.aborted) show(next);
   });
@@ -102,16 +113,18 @@ function view({ kind, group, namespaced, path }, { columnDefinitions, rows, meta
     (title === "Age"
       ? other.time - one.time
       : one.texts[index].localeCompare(other.texts[index], "en", { numeric: true })) || byName(one, other);
-  // In characters. The first column is bold and has a dot.
-  const width = (title, index) =>
-    Math.min(48, Math.max(title.length, ...items.map(({ texts }) => texts[index].length))) + (index ? 3 : 10);
+  function measure(title, index) {
+    const longest = Math.min(48, Math.max(title.length, ...items.map(({ texts }) => texts[index].length)));
+    const characters = longest + (index ? 1 : 4); // the first column is bold and has a dot
+    return [PIXELS_PER_CHARACTER * Math.min(characters, index ? 20 : 28), characters];
+  }
   return {
     id: `${path} ${titles}`,
     title: `${kind} objects`,
     items: new Map(items.map((item) => [item.uid, item])),
-    note: metadata.continue && `Only the first ${MOST.toLocaleString("en")} are shown.`,
+    note: metadata.continue && `Only the first ${MOST.toLocaleString("en")} are shown and searched.`,
     columns: titles.map((title, index) => [title, order(title, index)]),
-    widths: titles.map((title, index) => `minmax(${index ? 0 : "120px"}, ${width(title, index)}fr)`).join(" "),
+    widths: titles.map(measure),
     ...textRows(titles),
   };
 }

@@ -1,21 +1,21 @@
 // The list of Services, with their local addresses and their pods.
 
-import { poll, read } from "./api.js";
+import { poll, readLastKnown } from "./api.js";
 import { podsByUid } from "./cluster.js";
-import { byName, isKnown, make, sortable } from "./dom.js";
+import { byName, isKnown, make, makeNote, sortable } from "./dom.js";
 import { finding } from "./explanation.js";
 import { pollTable, textRows } from "./resources.js";
 
 const TITLES = ["Name", "Namespace", "Ports", "Local address", "Ready", "Pods"];
 const NO_ADDRESS = "It has no local address. Open one with cluster.address, publish or kubectl port-forward.";
+const WIDTHS = [[150, 2], [80, 1], [50, 1], [130, 2], [44, 0], [160, 6]];
 
-const readServices = async (namespace, signal) =>
-  (await read(`services?${new URLSearchParams({ namespace })}`, { signal })).json();
+const readServices = (filter, signal) => readLastKnown(`services?${new URLSearchParams(filter)}`, { signal });
 
 /** Calls `show` repeatedly with a view of the Services, until the signal aborts. */
 export function followServices(namespace, show, signal) {
   pollTable(signal, show, async () => {
-    const { services, note } = await readServices(namespace, signal);
+    const { services, note } = await readServices({ namespace }, signal);
     return {
       ...textRows(TITLES),
       id: "services",
@@ -23,7 +23,7 @@ export function followServices(namespace, show, signal) {
       items: new Map(services.map((each) => [each.uid, toItem(each)])),
       note,
       columns: TITLES.map((title, index) => [title, index ? null : byName]),
-      widths: "minmax(110px, 2fr) minmax(76px, 1fr) minmax(44px, 1fr) minmax(130px, 2fr) 44px minmax(0, 6fr)",
+      widths: WIDTHS,
     };
   });
 }
@@ -51,13 +51,13 @@ function toItem({ uid, name, namespace, labels, ports, addresses, pods, findings
 export function serviceSection({ name, namespace }, signal) {
   const section = make("section", { className: "addresses", ariaLabel: "Local addresses" });
   poll(signal, async () => {
-    const service = (await readServices(namespace, signal)).services.find((each) => each.name === name);
+    const [service] = (await readServices({ namespace, name }, signal)).services;
     section.hidden = !service;
     if (!service || isKnown(section, [JSON.stringify(service)])) return;
     const terms = service.addresses.flatMap(([port, at]) => [make("dt", {}, `Port ${port}`), make("dd", {}, at)]);
     section.replaceChildren(
       ...service.findings.map(finding),
-      terms.length ? make("dl", {}, terms) : make("p", { className: "note" }, NO_ADDRESS),
+      terms.length ? make("dl", {}, terms) : makeNote(NO_ADDRESS),
     );
   });
   return section;

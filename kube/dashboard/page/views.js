@@ -1,7 +1,8 @@
 // What the main list shows: pods, nodes or events. The map shows the nodes in its own way.
 
+import { age } from "./clock.js";
 import { events, HEALTH, newestFirst, nodes, pods, podsOf } from "./cluster.js";
-import { age, byName, count, make, setText } from "./dom.js";
+import { byName, count, make, setText } from "./dom.js";
 import { pointTo } from "./place.js";
 
 const byHealth = (one, other) =>
@@ -46,7 +47,8 @@ const PODS = {
     const { health, name, namespace, status, ready, restarts, node, time } = pod;
     fill(slot, health, name, namespace, status, ready, String(restarts || ""), node, age(time));
     slot.classList.toggle("simulated", pod.simulated);
-    slot.title = pod.simulated ? `${name} is simulated: its node runs no images` : name;
+    const facts = [`${namespace} / ${name}`, status, node, pod.simulated && "simulated: its node runs no images"];
+    slot.title = facts.filter(Boolean).join("\n");
   },
 };
 
@@ -104,14 +106,14 @@ const EVENTS = {
     const object = `${event.namespace} / ${event.title}`;
     fill(slot, event.health, age(event.time), event.reason, object, `${event.message}${times}`);
     pointTo(slot.children[2], event.about);
-    slot.title = event.message;
+    slot.title = `${event.reason}: ${object}\n${event.message}`;
   },
 };
 
 const MAP = { title: "Map", items: nodes, states: NODES.states, columns: [["Name", byName]] };
 
 /** A placeholder until the table of a kind has loaded. */
-const RESOURCES = { title: "Resources", items: new Map(), height: 36, states: {}, columns: [], problem: "…" };
+const RESOURCES = { title: "Resources", items: new Map(), height: 36, states: {}, columns: [], isPlaceholder: true };
 
 export const VIEWS = {
   pods: PODS,

@@ -11,6 +11,7 @@ export class VirtualList {
   #view;
   #active = 0;
   #firstScrollTop = 0;
+  #opened;
   #chosen = null;
   /** The `uid` of the item that the user has moved to. The selection stays with it when the order changes. */
 
@@ -35,6 +36,7 @@ export class VirtualList {
     this.#items = [];
     this.#active = 0;
     this.#chosen = null;
+    this.#opened = undefined;
     this.#space.replaceChildren();
     this.#element.scrollTop = 0;
   }
@@ -46,6 +48,18 @@ export class VirtualList {
     if (!items.length || !this.#firstScrollTop) return;
     this.#element.scrollTop = this.#firstScrollTop;
     this.#firstScrollTop = 0;
+  }
+
+  /** Highlights the item whose panel is open, and moves the selection to it once it is in the list. */
+  set opened(uid) {
+    if (uid === this.#opened) return;
+    const index = this.#items.findIndex((item) => item.uid === uid);
+    this.#opened = index < 0 ? undefined : uid;
+    if (index >= 0) {
+      this.#choose(index);
+      this.#reveal();
+    }
+    this.draw();
   }
 
   get hasItems() {
@@ -84,6 +98,7 @@ export class VirtualList {
       slot.style.transform = `translate(${100 * column}%, ${height * row}px)`;
       slot.ariaSetSize = this.#items.length;
       slot.ariaPosInSet = index + 1;
+      slot.ariaCurrent = this.#items[index].uid === this.#opened;
       slot.ariaSelected = index === this.#active;
       if (index === this.#active) this.#element.setAttribute("aria-activedescendant", slot.id);
       update(slot, this.#items[index], measured);

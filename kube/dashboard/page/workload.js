@@ -1,8 +1,8 @@
 // The pods of a workload or a Service, and their logs merged by time.
 
-import { isOutage, poll, read } from "./api.js";
+import { isOutage, poll, readLastKnown } from "./api.js";
 import { podsByUid } from "./cluster.js";
-import { isKnown, make, setText } from "./dom.js";
+import { isKnown, make, makeNote, setText, stripTerminalCodes } from "./dom.js";
 
 const MAX_CONTAINERS = 20;
 const TAIL_LINES = 100;
@@ -17,10 +17,10 @@ export const hasPods = ({ group, kind }) => KINDS_BY_GROUP.get(group)?.includes(
 /** Returns a section that updates until the signal aborts, and passes the pods to `onPods` each time. */
 export function mergedLogs({ kind, namespace, name }, signal, onPods) {
   const output = make("pre", { role: "log", tabIndex: 0 });
-  const note = make("p", { className: "note" });
+  const note = makeNote();
   const query = new URLSearchParams({ kind, namespace, name });
   poll(signal, async () => {
-    const members = podsByUid(await (await read(`workload?${query}`, { signal })).json());
+    const members = podsByUid(await readLastKnown(`workload?${query}`, { signal }));
     onPods?.(members);
     const sources = members
       .sort((one, other) => other.time - one.time)
@@ -42,8 +42,8 @@ async function readLog({ namespace, name, startedContainers }, container, signal
   const label = startedContainers.length > 1 ? `${name}/${container}` : name;
   const query = new URLSearchParams({ container, tailLines: TAIL_LINES, timestamps: true });
   try {
-    const response = await read(`api/v1/namespaces/${namespace}/pods/${name}/log?${query}`, { signal });
-    const lines = (await response.text()).matchAll(/(\S+) ([^\n]*)/g);
+    const log = await readLastKnown(`api/v1/namespaces/${namespace}/pods/${name}/log?${query}`, { as: "text", signal });
+    const lines = stripTerminalCodes(log).matchAll(/(\S+) ([^\n]*)/g);
     return [...lines].map(([, time, text]) => ({ label, time, text }));
   } catch (error) {
     if (isOutage(error)) throw error;
