@@ -7,7 +7,6 @@ import subprocess
 import tempfile
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from pathlib import Path
 
 from tests.dashboard.browser import Browser, starting_session
 from tests.e2e.harness import missing
@@ -60,6 +59,16 @@ class Firefox(Browser):
         return [each["text"] for each in entries]
 
 
+async def is_listening(port: int) -> bool:
+    try:
+        _, writer = await asyncio.open_connection("127.0.0.1", port)
+    except ConnectionRefusedError:
+        return False
+    writer.close()
+    await writer.wait_closed()
+    return True
+
+
 @asynccontextmanager
 async def launching_firefox() -> AsyncIterator[Browser]:
     binary = shutil.which("firefox-esr") or shutil.which("firefox")
@@ -67,19 +76,18 @@ async def launching_firefox() -> AsyncIterator[Browser]:
     if not binary or not program:
         missing("firefox", "Firefox and geckodriver are not installed")
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as home:
-        port, log = free_port(), Path(home, "log")
-        with log.open("w") as output:
-            driver = await asyncio.create_subprocess_exec(
-                program,
-                *(f"--port={port}", f"--websocket-port={free_port()}", f"--profile-root={home}"),
-                env=os.environ | {"HOME": home, "MOZ_CRASHREPORTER_DISABLE": "1"},
-                stdout=output,
-                stderr=subprocess.STDOUT,
-                start_new_session=True,
-            )
+        port = free_port()
+        driver = await asyncio.create_subprocess_exec(
+            program,
+            *(f"--port={port}", f"--websocket-port={free_port()}", f"--profile-root={home}"),
+            env=os.environ | {"HOME": home, "MOZ_CRASHREPORTER_DISABLE": "1"},
+            stdout=subprocess.DEVNULL,  # Firefox would fill a pipe
+            stderr=subprocess.DEVNULL,
+            start_new_session=True,
+        )
         try:
-            while "Listening on" not in log.read_text():
-                assert driver.returncode is None, f"geckodriver has ended:\n{log.read_text()}"
+            while not await is_listening(port):
+                assert driver.returncode is None, "geckodriver has ended"
                 await asyncio.sleep(0.02)
             arguments = ["--headless", "--width=1360", "--height=850"]
             options = {"binary": binary, "args": arguments, "prefs": PREFERENCES}
