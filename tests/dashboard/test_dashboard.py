@@ -445,7 +445,9 @@ const [size, most] = arguments, names = [], original = fetch;
 window.fetch = (path, options) => original(path.replace(/limit=\\d+/, `limit=${size}`), options);
 const take = rows => names.push(...rows.map(row => row.metadata.name));
 const keepOnly = uids => { throw { status: 401, kept: uids.size }; };  // only this status ends `follow`
-return import(new URL("follow.js", location))
+return import(new URL("api.js", location))
+    .then(({ takeToken }) => takeToken())  // Firefox gives a test's script its own copies of the modules
+    .then(() => import(new URL("follow.js", location)))
     .then(({ follow }) => follow("pods", { most, take, keepOnly }))
     .catch(error => [names, error.kept ?? String(error)])
     .finally(() => { window.fetch = original; });
