@@ -158,6 +158,8 @@ def _format_signature(function: Any, name: str) -> str:
 
 
 def _format_attribute(attribute: Any) -> str:
+    if attribute.is_type_alias:
+        return f"type {attribute.name}{format_type_parameters(attribute)} = {attribute.value}"
     annotation = "" if attribute.annotation is None else f": {attribute.annotation}"
     has_default = attribute.value is not None and "self." not in attribute.source
     default = f" = {_format_value(attribute.value)}" if has_default else ""

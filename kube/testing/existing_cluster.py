@@ -20,7 +20,7 @@ from kube.sdk.controller import Controller, Operator
 from kube.sdk.installation import has_webhooks
 from kube.testing.blocking import BlockingContext
 from kube.testing.blocking_client import BlockingClient
-from kube.testing.failures import ObservedCluster
+from kube.testing.failures import ReportedCluster
 from kube.testing.markers import uses_cluster
 from kube.testing.thread import KubeServer
 
@@ -66,8 +66,8 @@ class ExistingServer(KubeServer):
     def kubernetes_version(self) -> str:
         return ".".join(self.client.version()["gitVersion"].removeprefix("v").split(".")[:2])
 
-    def _observe(self) -> ObservedCluster:
-        return ObservedCluster(self._thread.call, self._async_client, lambda: list(self.requests), None)
+    def _observe(self) -> ReportedCluster:
+        return ReportedCluster(self._thread.call, self._async_client, lambda: list(self.requests), None)
 
     def _call(self, method: str, /, *arguments: Any, **keywords: Any) -> Any:
         __tracebackhide__ = True

@@ -20,7 +20,7 @@ lazy from kube.why.secrets import collect_strings_to_redact, redact
 _MAX_NAME_LENGTH: Final = 150
 
 
-class ObservedCluster:
+class ReportedCluster:
     """A fixture's cluster, as pytest's own thread reaches it between the steps of a test."""
 
     def __init__(

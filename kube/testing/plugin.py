@@ -16,7 +16,7 @@ import pytest
 from kube.base.extras import build_pip_install_command
 from kube.base.recent_output import RECORDERS, RecentOutput
 from kube.base.unpatched import asyncio
-from kube.testing.failures import ObservedCluster, list_requests, name_folder
+from kube.testing.failures import ReportedCluster, list_requests, name_folder
 from kube.testing.imports import list_loaded_names
 from kube.testing.markers import CLUSTER_MARKERS, MARKER_USED_STASH_KEY, merge_markers, uses_cluster
 from kube.testing.redirect import blocking_clients, redirecting_clients
@@ -29,7 +29,7 @@ lazy from kube.testing.prepare import Prepare
 lazy from kube.testing.thread import KubeServer
 lazy from kube.testing.watchdog import DeadlockWatchdog
 
-_FAILURE_REPORTS_STASH_KEY: Final = pytest.StashKey[dict[str, ObservedCluster]]()
+_FAILURE_REPORTS_STASH_KEY: Final = pytest.StashKey[dict[str, ReportedCluster]]()
 """The pytest stash key of a dict that maps each active fixture's name to its cluster."""
 _WATCHDOG_STASH_KEY: Final[pytest.StashKey[DeadlockWatchdog]] = pytest.StashKey()
 _EXISTING_STASH_KEY: Final[pytest.StashKey[ExistingCluster]] = pytest.StashKey()
@@ -163,7 +163,7 @@ async def _run_cluster(
     settings, loop = _get_cluster_settings(request, kube_snapshot), asyncio.get_running_loop()
     with _follow_rules(request, settings, lambda observe: loop.run_until_complete(observe(cluster))):
         async with _run_with_redirected_clients(request, Cluster(**settings)) as cluster:
-            observed = ObservedCluster(run_on_loop, cluster.client, partial(list_requests, cluster), cluster)
+            observed = ReportedCluster(run_on_loop, cluster.client, partial(list_requests, cluster), cluster)
             _register_failure_report(request, observed, "kube_cluster")
             with ExitStack() as parts:
                 if cluster.url:
@@ -245,7 +245,7 @@ def _follow_rules(
 
 
 def _register_failure_report(
-    request: pytest.FixtureRequest, observed: ObservedCluster, name: str = ""
+    request: pytest.FixtureRequest, observed: ReportedCluster, name: str = ""
 ) -> None:
     reports, name = request.config.stash[_FAILURE_REPORTS_STASH_KEY], name or str(request.fixturename)
     reports[name] = observed
@@ -354,7 +354,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
     return result
 
 
-def _describe_cluster(item: pytest.Item, fixture: str, observed: ObservedCluster) -> str:
+def _describe_cluster(item: pytest.Item, fixture: str, observed: ReportedCluster) -> str:
     """Also saves the artifacts. It raises nothing, because the test's own failure must still be reported."""
     try:
         text = observed.describe()
