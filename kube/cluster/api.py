@@ -297,6 +297,7 @@ class ClusterApiServer:
 
     async def aclose(self) -> None:
         self._server = self._make_client = None
+        self.loopback.entrance = None  # its sockets close with the nodes' network
         client, self._client = self._client, None
         try:
             if client is not None:

@@ -4,7 +4,6 @@ Each function returns an equal object if nothing is stale. The kubelets and cont
 """
 
 from collections.abc import Collection
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -21,11 +20,9 @@ from kube.controllers.deployment.progress import build_available_condition, with
 from kube.controllers.disruption.budget import DISRUPTION_ALLOWED
 from kube.controllers.nodelifecycle.health import mark_conditions_unknown
 from kube.cri.interface import NO_STATUS
-from kube.kubelet.node.eviction import add_disruption_condition
+from kube.kubelet.node.eviction import SHUTDOWN_MESSAGE, add_disruption_condition
 from kube.kubelet.pods.container_status import PodStatusInputs
 from kube.kubelet.pods.status import generate_pod_status
-
-_SHUTDOWN_MESSAGE: Final = "Pod was terminated in response to imminent node shutdown."
 
 
 def mark_containers_lost(pod: Pod, now: float) -> Pod:
@@ -39,7 +36,7 @@ def mark_containers_lost(pod: Pod, now: float) -> Pod:
     specs = [each for each in (*pod.spec.init_containers, *pod.spec.containers) if each.name in lost]
     if not all(should_restart(each, pod.spec, KILLED_EXIT_CODE) for each in specs):
         # A Job's podFailurePolicy can then tell the restart from a failure of the pod's own.
-        status = add_disruption_condition(status, _SHUTDOWN_MESSAGE, pod.metadata.generation, now)
+        status = add_disruption_condition(status, SHUTDOWN_MESSAGE, pod.metadata.generation, now)
     return replace(pod, status=replace(status, phase=PENDING))
 
 

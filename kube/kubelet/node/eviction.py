@@ -21,6 +21,7 @@ from kube.kubelet.containers.linux_resources import is_critical_pod
 from kube.kubelet.node.admission import PodAdmissionRejection
 from kube.kubelet.thresholds import DEFAULT_EVICTION_HARD, resolve_threshold
 
+SHUTDOWN_MESSAGE: Final = "Pod was terminated in response to imminent node shutdown."
 MEMORY: Final = "memory"
 STORAGE: Final = "ephemeral-storage"
 INODES: Final = "inodes"

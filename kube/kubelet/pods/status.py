@@ -9,9 +9,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.pods import FAILED, is_phase_terminal
+from kube.api.helpers.pods import FAILED, PENDING, is_phase_terminal
 from kube.api.helpers.qos import get_pod_qos_class
 from kube.api.helpers.resources import derive_missing_pod_limits, pod_requests, to_amounts, to_quantities
+from kube.api.helpers.restarts import should_restart
 from kube.api.types.core_v1 import (
     Container,
     HostIP,
@@ -204,6 +205,21 @@ def build_terminal_pod_status(status: PodStatus) -> PodStatus:
         init = tuple(_mark_terminated(each) if i <= reached else each for i, each in enumerate(init))
     phase = status.phase if is_phase_terminal(status.phase) else FAILED
     return replace(status, container_statuses=containers, init_container_statuses=init, phase=phase)
+
+
+def build_stopped_pod_status(pod: Pod, status: PodStatus) -> PodStatus:
+    """Returns the status of a pod that has stopped with its node, and is Pending until the node starts it again."""
+    specs = {each.name: each for each in pod.spec.containers}
+
+    def await_restart(old: ApiStatus) -> ApiStatus:
+        ended = old.state.terminated
+        if ended is None or not should_restart(specs[old.name], pod.spec, ended.exit_code):
+            return old
+        restarts = old.restart_count + 1
+        return replace(old, state=CREATING, last_state=old.state, container_id="", restart_count=restarts)
+
+    containers = tuple(map(await_restart, status.container_statuses))
+    return replace(status, phase=PENDING, container_statuses=containers)
 
 
 def _mark_terminated(status: ApiStatus) -> ApiStatus:

@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.pods import is_phase_terminal
+from kube.api.helpers.pods import DISRUPTION_TARGET, is_phase_terminal
 from kube.api.types.core_v1 import Pod, PodStatus
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
@@ -48,6 +48,10 @@ def merge_status(current: PodStatus, ours: PodStatus) -> PodStatus:
     """
     foreign = [each for each in current.conditions if each.type not in KUBELET_CONDITIONS]
     own = [each for each in ours.conditions if each.type in KUBELET_CONDITIONS]
+    if is_phase_terminal(ours.phase) and all(each.type != DISRUPTION_TARGET for each in foreign):
+        own += [
+            each for each in ours.conditions if each.type == DISRUPTION_TARGET
+        ]  # why the kubelet ended it
     phase = current if is_phase_terminal(current.phase) and not is_phase_terminal(ours.phase) else ours
     changes = {name: getattr(phase if name in _PHASE_FIELDS else ours, name) for name in _OWNED_FIELDS}
     return replace(current, conditions=(*foreign, *own), **changes)

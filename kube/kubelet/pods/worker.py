@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.pods import is_phase_terminal
+from kube.api.helpers.pods import FAILED, is_phase_terminal
 from kube.api.types.core_v1 import Pod, PodStatus
 from kube.base.concurrency.backpressure import BACKPRESSURE, get_backpressure
 from kube.base.concurrency.timers import Timer
@@ -27,13 +27,18 @@ from kube.kubelet import events
 from kube.kubelet.containers.prober import ProbeState
 from kube.kubelet.host import PodWorkerHost
 from kube.kubelet.node.admission import PodAdmissionRejection
-from kube.kubelet.node.eviction import add_disruption_condition
+from kube.kubelet.node.eviction import SHUTDOWN_MESSAGE, add_disruption_condition
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.node.status import NETWORK_NOT_READY
 from kube.kubelet.pods.kuberuntime import PodRuntime, pod_start_time
 from kube.kubelet.pods.preemptor import CriticalPodPreemptor
 from kube.kubelet.pods.retries import SyncRetryTracker
-from kube.kubelet.pods.status import build_rejected_pod_status, build_terminal_pod_status, generate_pod_status
+from kube.kubelet.pods.status import (
+    build_rejected_pod_status,
+    build_stopped_pod_status,
+    build_terminal_pod_status,
+    generate_pod_status,
+)
 from kube.kubelet.pods.status_manager import StatusManager, kubelet_owned_fields, merge_status
 lazy from kube.kubelet.simulated import notices
 
@@ -287,6 +292,27 @@ class PodWorker:
         ):
             # A delayed write, such as the scheduler's "Unschedulable", has overwritten the final status.
             await self._write_status(merge_status(self.pod.status, self._written))
+
+    async def record_node_shutdown(self, *, was_interrupted: bool) -> None:
+        """Writes the last status of a pod whose kubelet and containers have been stopped with their node.
+
+        ``was_interrupted`` means that a container was still running. Raises ApiError or RuntimeServiceError.
+        """
+        if self.removed:
+            return
+        await self._runtime.refresh_status()
+        status = self._generate_status(terminal=False)
+        has_ended = is_phase_terminal(status.phase)
+        await self._runtime.stop_sandbox_with_node(has_ended=has_ended)
+        if has_ended:
+            status = build_terminal_pod_status(self._generate_status(terminal=True))
+        else:
+            status = build_stopped_pod_status(self.pod, status)
+        if status.phase == FAILED and was_interrupted and self._runtime.ended is None:
+            # A Job's podFailurePolicy can then tell the stop from a failure of the pod's own.
+            generation, now = self.pod.metadata.generation, self._node.clock.now()
+            status = add_disruption_condition(status, SHUTDOWN_MESSAGE, generation, now)
+        await self._write_status(status)
 
     # The status
 
