@@ -43,6 +43,10 @@ class LeaderElectionSettings(Struct, frozen=True, kw_only=True):
     predecessors: tuple[str, ...] = ()
     part: str = ""
     """A name for the subset of controllers that this process runs, or "" if it runs all."""
+    owns_store: bool = False
+    """Whether every candidate must go through this process to reach the Lease. While this process can't renew
+    the Lease, no other can take it, so a late renewal is no reason to step down.
+    """
 
 
 def controller_subset_name(chosen: Collection[str], known: Collection[str]) -> str:
@@ -124,6 +128,7 @@ class LeaderElectedRunner(Actor[None]):
             on_new_leader=self._on_new_leader,
             predecessors=candidacy.predecessors,
             elapsed=elapsed,
+            has_deadline=not candidacy.owns_store,
         )
         context.metrics.gauge(
             "leader_election_master_status",

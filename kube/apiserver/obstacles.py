@@ -32,7 +32,13 @@ class FailureTrackingBackend:
     The ``unanswered`` callback lists the webhook calls whose response is overdue.
     """
 
-    def __init__(self, backend: Backend, unanswered: Callable[[], Sequence[str]]) -> None:
+    def __init__(
+        self,
+        backend: Backend,
+        unanswered: Callable[[], Sequence[str]],
+        on_success: Callable[[ApiRequest], None] = lambda _: None,
+    ) -> None:
+        self._on_success = on_success
         self.backend = backend
         self._unanswered = unanswered
         self._open: dict[object, ApiRequest] = {}
@@ -64,7 +70,11 @@ class FailureTrackingBackend:
             del self._open[response]
         if self._failed:
             self._failed.pop(_describe_request(request), None)
+        self._on_success(request)
         return result
+
+    def list_pending_requests(self, concerns: Concerns) -> list[str]:
+        return [_describe_request(request) for request in self._open.values() if concerns(request)]
 
     def find_failed_requests(self, concerns: Concerns, *, outages: bool = False) -> dict[str, str]:
         """Returns {request description: reason} for the requests that failed or are stuck in a webhook.
@@ -82,7 +92,11 @@ class FailureTrackingBackend:
         return found
 
 
+def get_object_name(request: ApiRequest) -> str:
+    return request.name or getattr(getattr(request.body, "metadata", None), "name", "")
+
+
 def _describe_request(request: ApiRequest) -> str:
-    name = request.name or getattr(getattr(request.body, "metadata", None), "name", "")
+    name = get_object_name(request)
     resource = "/".join(filter(None, (request.resource.plural, request.subresource)))
     return f"{request.verb} {resource} {'/'.join(filter(None, (request.namespace, name)))}".rstrip()

@@ -6,6 +6,7 @@ cleanup as soon as it exists, so a start that fails or is cancelled at any point
 """
 
 from collections.abc import Callable
+from contextlib import nullcontext
 from functools import partial
 from typing import Final, cast
 
@@ -121,7 +122,8 @@ class ClusterLifecycle:
     async def start(self, build_routes: Callable[[Store], Routes | None]) -> RunningCluster:
         """Returns when pods can be created and bound. ``build_routes`` adds the test bench to the API."""
         if self._plan.checks_programs:
-            await run_in_thread(partial(preflight.check_rules, self._config.image_rules))
+            with self.steps.pause_timeout():
+                await run_in_thread(partial(preflight.check_rules, self._config.image_rules))
         store = host_store = await self._open_store()
         if self._plan.skips_renewals:
             host_store = cast("EmbeddedStore", store).open_handle(self.renewals)
@@ -145,7 +147,9 @@ class ClusterLifecycle:
         config, system = self._config, self.system
         self.cleanup.resources.push_async_callback(self.store.aclose)
         self.cleanup.actors.push_async_callback(self.store.stop_etcd_server)
-        store = await self.store.open(system, system.rng)
+        # Reading a data directory takes as long as its size and the disk require.
+        with self.steps.pause_timeout() if self._plan.store == "built-in" else nullcontext():
+            store = await self.store.open(system, system.rng)
         if (use_store := self._extensions.use_store) is not None:
             await self.cleanup.background.enter_async_context(use_store(store, self.clock.clock))
         if config.may_have_existing_data and config.seed is not None:
@@ -291,7 +295,7 @@ class ClusterLifecycle:
         machines, controllers = run.machines, self._plan.controllers
         self.steps.begin_startup_step("the containers' runtimes were")
         machines.watch_for_takeovers()
-        await run.spawn_initial_nodes(allocates_cidrs="nodeipam" in controllers)
+        await run.spawn_initial_nodes(self.steps.report_progress, allocates_cidrs="nodeipam" in controllers)
         machines.report_process_limits()
         run.membership.watch_peers(machines, self.clock)
         if self._plan.has_host_ports:

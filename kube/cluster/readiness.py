@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Sequence
 from contextlib import suppress
+from typing import Final
 
 from kube.actors.controller_manager import WaitSynced
 from kube.actors.node.kubelet import WaitRegistered
@@ -16,10 +17,13 @@ from kube.client.interface import ApiRequest
 from kube.client.typed import TypedClient
 from kube.client.wait import watch_until_predicate_holds
 from kube.cluster.components import CONTROLLER_MANAGER_NAME
-from kube.cluster.start import STARTUP_TIMEOUT_SECONDS, StartupTaskRunner
+from kube.cluster.start import StartupTaskRunner
 from kube.controllers.root_ca_certificate_publisher import CONFIG_MAP
 from kube.controllers.serviceaccount import DEFAULT_NAME
 from kube.kubelet.config import KubeletConfig
+
+_UNLIMITED_SECONDS: Final = 365 * 24 * 3600.0
+"""The start has its own limit, which depends on its progress."""
 
 
 async def wait_until_usable(
@@ -45,7 +49,7 @@ async def wait_until_usable(
         if steps.has_data:  # until its kubelet has registered, a Node has the status of the previous run
             kubelets = filter(None, (system.lookup(f"/kubelet-{name}") for name in late))
             await asyncio.gather(
-                *(each.ask(WaitRegistered(), timeout=STARTUP_TIMEOUT_SECONDS) for each in kubelets)
+                *(each.ask(WaitRegistered(), timeout=_UNLIMITED_SECONDS) for each in kubelets)
             )
         await _wait_for_nodes(reader, controllers, late)
 
@@ -58,7 +62,7 @@ async def _wait_for_caches(system: ActorSystem) -> None:
     manager = system.lookup(f"/{CONTROLLER_MANAGER_NAME}")
     if manager is not None:  # the controller manager runs only in the leader process
         with suppress(ActorStoppedError):  # another process has become the leader
-            await manager.ask(WaitSynced(), timeout=STARTUP_TIMEOUT_SECONDS)
+            await manager.ask(WaitSynced(), timeout=_UNLIMITED_SECONDS)
 
 
 async def _wait_for_nodes(reader: TypedClient, controllers: Collection[str], late: dict[str, str]) -> None:

@@ -9,22 +9,56 @@ from tests.cluster.harness import create_cluster, on_virtual_time, open_virtual_
 
 
 @on_virtual_time
-async def test_progress_renews_the_timeout_once_a_second_until_that_has_expired():
+async def test_only_a_minute_without_progress_ends_a_start():
     steps, loop = StartupTaskRunner(), asyncio.get_running_loop()
-    steps.report_progress()
 
     async def start():
-        async with asyncio.timeout(STARTUP_TIMEOUT_SECONDS) as steps.timeout:
-            for seconds in (30, 0.5, 3600):
-                try:
-                    await asyncio.sleep(seconds)
-                finally:
-                    steps.report_progress()
+        async with steps.require_progress():
+            for seconds in (50.5, 50, 3600):
+                await asyncio.sleep(seconds)
+                steps.report_progress()
 
     began = loop.time()
-    with pytest.raises(TimeoutError):
+    with pytest.raises(TimeoutError, match="no progress for 60 s"):
         await start()
-    assert loop.time() - began == pytest.approx(30 + STARTUP_TIMEOUT_SECONDS, abs=0.1)
+    assert loop.time() - began == pytest.approx(100 + STARTUP_TIMEOUT_SECONDS, abs=1)
+
+
+@on_virtual_time
+async def test_a_start_whose_nodes_register_slowly_takes_as_long_as_it_needs():
+    cluster, loop = create_cluster(nodes=4), asyncio.get_running_loop()
+    call = cluster.loopback.call
+
+    async def delay_nodes(request, *arguments):
+        if request.verb == "create" and request.resource.plural == "nodes":
+            await asyncio.sleep(45 * int(request.body.metadata.name[-1]))
+        return await call(request, *arguments)
+
+    cluster.loopback.call = delay_nodes
+    began = loop.time()
+    async with cluster:
+        assert loop.time() - began > 2 * STARTUP_TIMEOUT_SECONDS
+
+
+@on_virtual_time
+async def test_a_cluster_with_its_own_store_leads_until_a_rival_has_the_lease():
+    async with create_cluster(leader_election=True, scheduler=True) as cluster:
+        leaders = [cluster.system.lookup(each) for each in ("/scheduler", "/controller-manager")]
+        call = cluster.loopback.call
+
+        async def delay_leases(request, *arguments):
+            if request.resource.plural == "leases" and request.namespace == "kube-system":
+                await asyncio.sleep(100)
+            return await call(request, *arguments)
+
+        cluster.loopback.call = delay_leases
+        await asyncio.sleep(60)
+        cluster.loopback.call = call
+        assert all(leaders)
+        assert [cluster.system.lookup(each) for each in ("/scheduler", "/controller-manager")] == leaders
+        rival = {"spec": {"holderIdentity": "rival", "leaseDurationSeconds": 3600}}
+        await cluster.client.patch("lease/kube-scheduler", rival, namespace="kube-system")
+        await asyncio.wait_for(leaders[0].wait_stopped(), 20)
 
 
 @on_virtual_time
@@ -64,16 +98,16 @@ async def test_the_timeout_of_a_first_start_names_the_node_that_is_late():
 @on_virtual_time
 async def test_the_timeout_starts_again_after_a_pause():
     async def start():
-        async with steps.limit_time(STARTUP_TIMEOUT_SECONDS):
+        async with steps.require_progress():
             with steps.pause_timeout():
                 await asyncio.sleep(1000)
             await asyncio.sleep(1000)
 
     steps, loop = StartupTaskRunner(), asyncio.get_running_loop()
     began = loop.time()
-    with pytest.raises(TimeoutError, match="not ready within"):
+    with pytest.raises(TimeoutError, match="no progress"):
         await start()
-    assert loop.time() - began == pytest.approx(1000 + STARTUP_TIMEOUT_SECONDS)
+    assert loop.time() - began == pytest.approx(1000 + STARTUP_TIMEOUT_SECONDS, abs=1)
 
 
 @on_virtual_time

@@ -5,7 +5,6 @@ nodes.
 import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -254,18 +253,11 @@ async def test_some_of_the_controllers_run_beside_others_and_never_beside_all(st
 async def test_a_start_that_takes_too_long_names_the_missing_part(
     store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    limit = asyncio.timeout(None)
-
     def is_node_ready(_: Node) -> bool:
         """The time ends when the start has come this far."""
-        if not limit.expired():
-            limit.reschedule(0)
+        monkeypatch.setattr("kube.cluster.start.STARTUP_TIMEOUT_SECONDS", 0)
         return False
 
-    def timeout(seconds: float | None) -> asyncio.Timeout:
-        return asyncio.timeout(None) if seconds is None else limit
-
-    monkeypatch.setattr("kube.cluster.start.asyncio", SimpleNamespace(**vars(asyncio) | {"timeout": timeout}))
     monkeypatch.setattr("kube.cluster.readiness.is_node_ready", is_node_ready)
-    with pytest.raises(TimeoutError, match=r"the nodes were not ready within \d+ s"):
+    with pytest.raises(TimeoutError, match=r"the nodes were not ready, .* no progress .*--log-level debug"):
         await Cluster(store=store, nodes=1).start()

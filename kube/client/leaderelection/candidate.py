@@ -51,8 +51,18 @@ class LeaseCandidateState:
     Lease. ``elapsed`` arguments are monotonic times that drive decisions.
     """
 
-    def __init__(self, identity: str, config: ElectionConfig, predecessors: Container[str] = ()) -> None:
-        """``predecessors`` are the identities of exited processes, whose Lease may be taken over immediately."""
+    def __init__(
+        self,
+        identity: str,
+        config: ElectionConfig,
+        predecessors: Container[str] = (),
+        *,
+        has_deadline: bool = True,
+    ) -> None:
+        """``predecessors`` are the identities of exited processes, whose Lease may be taken over immediately.
+
+        Without ``has_deadline``, a leader leads until it sees that the Lease has another holder.
+        """
         if not identity:
             raise ValueError("Lock identity is empty")
         self.identity = identity
@@ -64,6 +74,7 @@ class LeaseCandidateState:
         self._config = config
         self._predecessors = predecessors
         self._seen_at = 0.0
+        self._term = config.renew_deadline if has_deadline else math.inf
 
     @property
     def leader(self) -> str:
@@ -97,7 +108,7 @@ class LeaseCandidateState:
         self.lease = lease
         self._seen_at = began
         # Count from `began`, so that a slow response can't extend the leadership.
-        self.leads_until = began + self._config.renew_deadline if self.is_leader else 0.0
+        self.leads_until = began + self._term if self.is_leader else 0.0
 
     def can_acquire(self, elapsed: float) -> bool:
         leader = self.leader

@@ -84,7 +84,7 @@ async def register_control_plane_instance(
         result.is_alone = await registry.is_alone()
     if (election := config.resolve_leader_election_config()) is not None:
         result.candidacy = LeaderElectionSettings(
-            identity=identity, config=election, predecessors=result.predecessors
+            identity=identity, config=election, predecessors=result.predecessors, owns_store=result.owns_store
         )
     return result
 
