@@ -427,13 +427,7 @@ class ApiServerInstance:
         self._tasks.start(StoreCompactor(self._store, self._clock).run(self.factory.grown), name="compaction")
         self.access.watch_config_files(self._tasks)
         if self.options.listen:
-            self._http = self._create_http_server()
-            await self._http.start()
-            if self._certificates is not None:
-                listening = socket.create_server(("127.0.0.1", 0))
-                self._certificates.pod_port = listening.getsockname()[1]
-                self._http.serve(listening)
-            self._serve_on_listening_sockets(self.options.entrance)
+            await self.start_http()
         objects, hooks = self._create_system_object_reconciler(), self.hooks
         self._objects = objects
         await hooks.run(PostStartHook.NAMESPACES, self._bootstrap.ensure_namespaces)
@@ -446,6 +440,16 @@ class ApiServerInstance:
         self._tasks.start(objects.run_repair_loop(), name="system objects")
         if self._leases is not None:
             self._tasks.start(objects.watch_api_servers(self._leases), name="other API servers")
+
+    async def start_http(self) -> None:
+        """Raises ListenError."""
+        self._http = self._create_http_server()
+        await self._http.start()
+        if self._certificates is not None:
+            listening = socket.create_server(("127.0.0.1", 0))
+            self._certificates.pod_port = listening.getsockname()[1]
+            self._http.serve(listening)
+        self._serve_on_listening_sockets(self.options.entrance)
 
     async def serve_on_network(self, entrance: NetworkListener) -> None:
         """Starts serving on an additional network, and points the `kubernetes` Service to the server's

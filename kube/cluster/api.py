@@ -6,6 +6,8 @@ from contextlib import asynccontextmanager
 from functools import partial
 from typing import Any, cast
 
+from msgspec.structs import replace
+
 from kube.actors.api_server import ApiServer
 from kube.actors.runtime.system import ActorSystem
 from kube.api.releases.features import (
@@ -149,7 +151,9 @@ class ClusterApiServer:
         def create_server() -> ApiServer:
             self._server = ApiServer(
                 store,
-                options,
+                replace(
+                    options, listen=options.listen or config.has_pods_that_need_https
+                ),  # rules may change
                 ca,
                 self.loopback,
                 front_proxy=front_proxy,
@@ -290,6 +294,13 @@ class ClusterApiServer:
         script = pod.metadata.annotations if config.script is None else config.script.script(pod)
         images = {each.image for each in iter_endless_containers(pod, script)}
         return sorted(each for each in images if not has_rule(config.image_rules, each))
+
+    async def ensure_listening(self) -> None:
+        """Serves HTTPS on loopback for the processes of a new rule. Raises ListenError."""
+        instance = self.loopback.instance
+        if instance is not None and not instance.url:
+            await instance.start_http()
+            self.loopback.port = instance.port
 
     def startup_error(self) -> str:
         """Returns the last error that delayed the server's startup, or an empty string."""

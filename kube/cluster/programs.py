@@ -21,7 +21,7 @@ from kube.cluster.volume_files import forget_volume_use, record_volume_use
 from kube.cri.programs.context import ContainerContext
 from kube.cri.programs.directories import VOLUMES_DIR_NAME, PodDirectories
 from kube.cri.programs.network import Address, LoopbackNetwork, check_address
-from kube.cri.programs.rules import has_rule
+from kube.cri.programs.rules import ImageRule, has_rule
 from kube.cri.programs.runner import HostProgramRunner
 from kube.kubelet.programs.volumes import open_provisioned_volumes
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
@@ -62,13 +62,19 @@ class ClusterPrograms:
         if create := getattr(asyncio.get_running_loop(), "create_pod_network", None):
             network = create(self._system, self._api.reader, nodes, self._config.image_rules)
         else:
-            rules = self._config.image_rules
-            local = LocalNodes(nodes, self.real_nodes, partial(has_rule, rules))
+            local = LocalNodes(
+                nodes, self.real_nodes, lambda image: has_rule(self._config.image_rules, image)
+            )
             network = LoopbackServiceNetwork(self._system, self._api.reader, local, lambda: self._api.pod_url)
-            if rules:  # adding a fault can't wait for the lists of pods and nodes
+            if self._config.image_rules:  # adding a fault can't wait for the lists of pods and nodes
                 network.ensure_watching()
         self._api.loopback.interceptor.pod_traffic = network.faults
         return cast("LoopbackNetwork", network)
+
+    def set_rules(self, rules: Sequence[ImageRule]) -> None:
+        self.runner.rules = rules
+        if isinstance(self.runner.network, LoopbackServiceNetwork):
+            self.runner.network.ensure_watching()
 
     async def resolve_address(self, name: str, port: int) -> Address:
         check_address(name, port)

@@ -112,8 +112,7 @@ class ContainerNodeFactory:
         self._network = network
         self._is_lasting = lasting
         self._programs = programs
-        rules = () if programs is None else programs.rules
-        self._host_images = (*(rule for rule in rules if rule.host_image), *host_images)
+        self._host_images = host_images
         self._proxy = proxy
         self._make_api = make_api
         self._machines: list[NodeRuntime] = []

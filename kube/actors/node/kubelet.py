@@ -26,19 +26,22 @@ from kube.client.cache.store import Indexer
 from kube.client.typed import TypedClient
 from kube.cri.interface import ContainerEvent, RuntimeServiceError
 from kube.kubelet import events
+from kube.kubelet.container import all_containers
 from kube.kubelet.node.admission import uses_node_resources
 from kube.kubelet.node.heartbeat import NodeHeartbeat
+from kube.kubelet.node.runtime_helper import RuntimeHelper
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.objects.manager import PodDependencyWatcher, ReferencedObjectReader
 from kube.kubelet.pods import comparer
 from kube.kubelet.pods.status_manager import StatusManager
 from kube.kubelet.pods.table import PodWorkerTable
-from kube.kubelet.pods.worker import PodWorker
+from kube.kubelet.pods.worker import PodWorker, PodWorkerLifecycleStage
 lazy from kube.actors.node import traced_pods
 lazy from kube.kubelet.pods.static_pods import StaticPodManager
 
 _POD_CIDR_WAIT_SECONDS: Final = 1.0
 """How long the control plane gets to allocate a pod CIDR to a node that can do without."""
+_BUSY_POLL_SECONDS: Final = 0.05
 RETRY: Final = Backoff(1.0, 10.0)
 
 
@@ -88,6 +91,7 @@ class Kubelet(Actor[ListWatchResultMessage | CompareState | WaitRegistered]):
         self._stream: InformerFeed[Pod] | None = None
         self._heartbeat: NodeHeartbeat | None = None
         self._cleaned = False
+        self._helper: RuntimeHelper | None = None
         self._static: StaticPodManager | None = None
 
     async def on_start(self) -> None:
@@ -103,7 +107,8 @@ class Kubelet(Actor[ListWatchResultMessage | CompareState | WaitRegistered]):
             self.call_later(_POD_CIDR_WAIT_SECONDS, lambda: self._set_pod_cidr(state.fallback_pod_cidr))
         for runtime in state.runtimes:
             runtime.listen(self._on_container_event)
-        state.helper.start(self)
+        self._start_helper()
+        state.on_rules_changed = self._on_rules_changed
         if state.config.static_pod_path:
             self._ensure_static_pod_manager().start()
         self._stream = InformerFeed(
@@ -115,6 +120,12 @@ class Kubelet(Actor[ListWatchResultMessage | CompareState | WaitRegistered]):
             Reflector[Pod](Indexer(), rng),
         )
         self._stream.start()
+
+    def _start_helper(self) -> None:
+        """A simulated node gets another helper with the cluster's first program."""
+        if self._helper is not self._state.helper:
+            self._helper = self._state.helper
+            self._helper.start(self)
 
     def on_stop(self) -> None:
         for runtime in self._state.runtimes:
@@ -221,6 +232,37 @@ class Kubelet(Actor[ListWatchResultMessage | CompareState | WaitRegistered]):
         worker = self._workers.get(uid)
         if worker is not None:
             worker.on_dependency_changed()
+
+    def _on_rules_changed(self, is_affected: Callable[[str], bool]) -> None:
+        """Containers that wait for a program, or that the previous one has crashed, start at once."""
+        if self.is_stopping:
+            return
+        self._start_helper()
+        for uid, worker in self._workers.items():
+            if any(is_affected(each.image) for each in all_containers(worker.pod.spec)):
+                self._state.reset_backoffs(uid)
+                worker.on_dependency_changed()
+                if self._state.guest is not None:
+                    self.start(self._move_to_real_runtime(worker), f"move {worker.pod.metadata.name}")
+
+    async def _move_to_real_runtime(self, worker: PodWorker) -> None:
+        """A pod that was admitted without a program is simulated. It can still change if nothing of it has run."""
+        guest, uid = self._state.guest, worker.pod.metadata.uid
+        assert guest is not None
+        while worker.is_busy and worker.stage is not PodWorkerLifecycleStage.TERMINATING:
+            await self._state.clock.sleep(_BUSY_POLL_SECONDS)
+        status = await guest.runtime.pod_status(uid)
+        is_waiting = worker.stage is PodWorkerLifecycleStage.SYNC and not status.containers
+        if (
+            is_waiting
+            and worker.is_guest
+            and not guest.accepts(worker.pod)
+            and self._workers.get(uid) is worker
+        ):
+            worker.stop_timers()
+            if status.sandbox is not None:
+                await guest.runtime.remove_pod_sandbox(status.sandbox.id)
+            self._add_pod(worker.pod)
 
     def _on_container_event(self, event: ContainerEvent) -> None:
         self.request_sync(event.pod_uid)

@@ -17,6 +17,7 @@ from kube.api.helpers.pods import is_mirror_pod
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Node, PersistentVolume, Pod
 from kube.api.types.node_v1 import RuntimeClass
+from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError, is_too_many_requests
 from kube.apiserver.authentication.interface import (
     NODE_REGISTRAR,
@@ -26,8 +27,11 @@ from kube.apiserver.authentication.interface import (
 )
 from kube.apiserver.endpoints.pods import kubelets
 from kube.base.chance import SeededRandom
+from kube.base.clock import LoopClock
+from kube.base.concurrency.offload import run_in_thread
 from kube.base.logging import USER, get_logger
 from kube.base.private_files import mark_secret
+from kube.base.unpatched import asyncio
 from kube.client.interface import Transport
 from kube.client.keys import HasMetadata
 from kube.client.skipped_renewals import SkippedRenewals
@@ -37,6 +41,8 @@ from kube.cluster.config import RUNTIMES, ClusterConfig, default_node_config, de
 from kube.cluster.nodes.assembly import assemble_nodes, choose_failure_rng
 from kube.cluster.ownership.control_planes import NODE_KEY_PREFIX
 from kube.controllers.nodeipam import CidrSet, default_cluster_cidr
+from kube.cri.programs.references import RUNTIME as PROCESS
+from kube.cri.programs.rules import ImageRule, matches_any_spelling
 from kube.kubelet.config import COMPONENT as KUBELET
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.programs.records import ProgramRecords
@@ -47,12 +53,13 @@ lazy from kube.actors.node.cloud import SimulatedCloudProvider
 lazy from kube.actors.node.failures import NodeFailureInjector
 lazy from kube.actors.node.fake_nodes import FakeNodeManager
 lazy from kube.actors.node.kubelet_api import KubeletApi
-lazy from kube.cluster import volume_files
+lazy from kube.cluster import rule_changes, volume_files
 lazy from kube.cluster.ownership import node_owner
 lazy from kube.cluster.ownership.node_owner import TakeoverWatcher
 lazy from kube.cluster.process_limits import ProcessLimitReporter
 lazy from kube.cluster.programs import ClusterPrograms
 lazy from kube.cri import runtimes
+lazy from kube.cri.programs import preflight
 lazy from kube.cri.programs.capacity import divide_machine
 lazy from kube.cri.programs.rule_syntax import parse_host_images
 lazy from kube.cri.runtimes import RuntimeChoice
@@ -108,6 +115,7 @@ class ClusterNodes:
         """The kubelet servers of the nodes that are simulated by KWOK Stages, by node name."""
         self._rng = choose_failure_rng(rng, config.script)
         self._records = ProgramRecords(config.image_rules, are_required=config.require_programs)
+        self._rules_lock = asyncio.Lock()
         # A snapshot's copy may simulate any pod, because the original still does the work.
         obeys_records = config.may_have_existing_data and config.snapshot is None
         self.shared = assemble_nodes(
@@ -118,7 +126,9 @@ class ClusterNodes:
             is_standalone=False,
             events_client=TypedClient(self._loopback.admin_transport(KUBELET)),
             script=config.script,
-            programs=self.programs.runner if config.programs or config.print_logs else None,
+            programs=self.programs.runner
+            if config.programs or config.print_logs or PROCESS in config.runtimes()
+            else None,
             open_volumes=self.programs.open_volumes if config.programs else None,
             assume_success=config.assume_success,
             require_programs=config.require_programs,
@@ -177,7 +187,11 @@ class ClusterNodes:
                     await node_owner.take_over(reader, node, self._system.clock)
 
     async def recover_program_files(self) -> None:
-        if self._config.programs and self._config.nodes_dir is not None:
+        if self._config.programs:
+            await self._recover_program_files()
+
+    async def _recover_program_files(self) -> None:
+        if self._config.nodes_dir is not None:
             self.programs.recover(self._config.nodes_dir, list(await self._list_with_retry(Pod)))
 
     async def check_volume_files(self, *, has_peers: bool) -> None:
@@ -213,6 +227,47 @@ class ClusterNodes:
                     await self._store.put(_RECORDED_KEY, b"")
                 return
             await self._system.clock.sleep(_RECORD_RETRY_SECONDS)
+
+    async def set_rule(self, rule: ImageRule) -> None:
+        """Raises ConfigurationError, or ApiError if the rule can't be recorded."""
+        config = self._config
+        named = {*config.runtimes(), *(each.config.runtime for each in self._nodes.values())} - {""}
+        runtimes = {self._choices[name].name if name in self._choices else name for name in named}
+        if why := rule_changes.explain_refusal(config, rule, runtimes):
+            raise ConfigurationError(f"the rule for {rule.image} can't run: {why}")
+        if rule.is_process and not isinstance(config.clock, LoopClock):
+            await run_in_thread(partial(preflight.check_rules, [rule], strict=True))
+            if rule.app or rule.host_image:
+                await self._api.ensure_listening()
+        async with self._rules_lock:
+            await self._replace_rules(rule_changes.insert_rule(config.image_rules, rule), rule.image)
+
+    async def remove_rule(self, image: str) -> None:
+        """Raises KeyError or ApiError."""
+        async with self._rules_lock:
+            await self._replace_rules(rule_changes.remove_rule(self._config.image_rules, image), image)
+
+    async def _replace_rules(self, rules: Sequence[ImageRule], pattern: str) -> None:
+        # The record of a removed rule keeps its image from being simulated.
+        await self.store_program_records(rules)
+        had_programs = self.shared.open_volumes is not None
+        programs = self.programs
+        if not had_programs:
+            await self._recover_program_files()
+        self._config.replace_image_rules(rules)
+        self._records.set_rules(rules)
+        programs.set_rules(rules)
+        self.shared.programs = programs.runner
+        self.shared.open_volumes = programs.open_volumes
+        self.shared.program_records = self._records
+        for node in self._nodes.values():
+            node.on_rules_changed(partial(matches_any_spelling, pattern))
+
+    async def store_program_records(self, new: Sequence[ImageRule] = ()) -> None:
+        """Records the current rules and the ``new`` ones. Raises ApiError."""
+        if rules := (*self._config.image_rules, *new):
+            records = ProgramRecords(rules, are_required=self._config.require_programs)
+            await records.create_missing(self._api.reader, await self._list_with_retry(RuntimeClass), {})
 
     def _create_simulated_cloud_provider(self, rng: SeededRandom) -> SimulatedCloudProvider:
         async def start(config: KubeletConfig) -> None:
@@ -444,7 +499,7 @@ class ClusterNodes:
                 system,
                 Path(config.image_dir).expanduser(),
                 config.nodes_dir,
-                self.shared.programs,
+                self.programs.runner,  # rules may be added later
                 registries=config.registry_settings(),
                 host_images=parse_host_images(config.host_images),
                 network=network,

@@ -2,7 +2,7 @@
 
 import json
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from subprocess import PIPE
 from typing import Final, Protocol
@@ -49,17 +49,17 @@ class HostImageService:
 
     def __init__(
         self,
-        rules: Sequence[ImageRule],
+        get_rules: Callable[[], Sequence[ImageRule]],
         others: MountableImageService,
     ) -> None:
-        self._rules = rules
+        self._get_rules = get_rules
         self._others = others
         """The image service for all other images."""
         self._environment = dict(os.environ)
         self._working_dir = str(Path.cwd())
 
     def _find_host_image(self, name: str) -> Image | None:
-        rule = find_image_rule(self._rules, name)
+        rule = find_image_rule(self._get_rules(), name)
         if rule is None or not rule.host_image:
             return None
         return Image(id=PREFIX + name)
@@ -81,7 +81,7 @@ class HostImageService:
 
     async def acquire_rootfs(self, image_id: str, holder: str = "") -> ImageRoot:
         name = image_id.removeprefix(PREFIX)
-        rule = None if name == image_id else find_image_rule(self._rules, name)
+        rule = None if name == image_id else find_image_rule(self._get_rules(), name)
         if rule is None:
             return await self._others.acquire_rootfs(image_id, holder)
         if "/" in holder:
@@ -97,8 +97,9 @@ class HostImageService:
 
     def apply_rule(self, config: ContainerConfig) -> ContainerConfig:
         """Adds the entry point, the variables and the mounts of a host image's rule. Raises RuntimeServiceError."""
-        rule = find_image_rule(self._rules, config.image_ref.removeprefix(PREFIX))
-        assert rule is not None
+        rule = find_image_rule(self._get_rules(), config.image_ref.removeprefix(PREFIX))
+        if rule is None:
+            raise RuntimeServiceError(f"the rule for {config.image} has been removed")
         entry_point, variables = adapt_to_container(rule, config)
         if not (config.command or config.args or entry_point):
             raise RuntimeServiceError(

@@ -29,6 +29,7 @@ from kube.cri.oci.rootfs import overlay_options_suffix
 from kube.cri.oci.runtime import OciRuntime
 from kube.cri.oci.spec import OciSpecNodeInputs, build_runtime_spec, compute_container_capabilities
 from kube.cri.oci.streams import OciStreams
+from kube.cri.programs.rules import ImageRule
 from kube.cri.streaming import StreamingService
 
 _HOST_TEST_SCRIPT: Final = """
@@ -110,7 +111,12 @@ class OciNode:
 
 def make(options: NodeRuntimeOptions) -> NodeRuntime:
     store = ImageStore(options.images, options.registries, options.clock)
-    return OciNode(options, HostImageService(options.host_images, store) if options.host_images else store)
+
+    def list_host_images() -> list[ImageRule]:
+        rules = () if options.programs is None else options.programs.rules
+        return [*(each for each in rules if each.host_image), *options.host_images]
+
+    return OciNode(options, HostImageService(list_host_images, store))
 
 
 async def run_test_container(folder: Path, *, in_memory: bool = False) -> str:

@@ -42,6 +42,8 @@ class HostProgramContainerManager(OciContainerManager):
         """The containers that are backed by a coroutine or an external server. Maps each container ID to
         (original config, image rule).
         """
+        self._rules: dict[str, ImageRule] = {}
+        """The rule with which each container was created."""
         self._stand_ins: dict[str, ExternalProgramBridge] = {}
         self._localhost_proxies: dict[str, list[TCPProxy]] = {}
 
@@ -57,13 +59,18 @@ class HostProgramContainerManager(OciContainerManager):
         with translate_os_errors():
             possible = build_program_config(config, rule, os.environ, str(Path.cwd()), files)
         container_id = await super().create_container(sandbox_id, possible, sandbox_config)
+        self._rules[container_id] = rule
         if not rule.is_process:
             self._wanted[container_id] = config, rule
         return container_id
 
+    def _find_rule(self, container_id: str) -> ImageRule | None:
+        image = self.get_container(container_id).record.config.image
+        return self._rules.get(container_id) or self._programs.find_image_rule(image)
+
     async def start_container(self, container_id: str) -> None:
         record = self.get_container(container_id).record
-        rule = self._programs.find_image_rule(record.config.image)
+        rule = self._find_rule(container_id)
         if rule is not None and rule.is_process:
             proxies = self._localhost_proxies.setdefault(container_id, [])
             with translate_os_errors():
@@ -92,6 +99,7 @@ class HostProgramContainerManager(OciContainerManager):
     async def remove_container(self, container_id: str) -> None:
         await super().remove_container(container_id)
         self._wanted.pop(container_id, None)
+        self._rules.pop(container_id, None)
         for proxy in self._localhost_proxies.pop(container_id, ()):
             await proxy.aclose()
         if (stand_in := self._stand_ins.pop(container_id, None)) is not None:
@@ -107,7 +115,7 @@ class HostProgramContainerManager(OciContainerManager):
     async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ASYNC109  # defined by CRI
         """Interprets a simple or ignored probe or hook that may not run, as a simulated node does."""
         config = self.get_container(container_id).record.config
-        rule = self._programs.find_image_rule(config.image)
+        rule = self._find_rule(container_id)
         may_run = rule is None or rule.host_image or self._programs.allows_exec(cmd[0])
         is_simple = parse_command(tuple(cmd), (each.container_path for each in config.mounts)) is not None
         if may_run or not (is_simple or (rule and rule.ignore)):

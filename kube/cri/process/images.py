@@ -52,7 +52,8 @@ class HostProgramImageService:
 
     async def acquire_rootfs(self, image_id: str, holder: str = "") -> ImageRoot:  # noqa: ARG002  # host files are never removed
         rule = self._programs.find_image_rule(image_id)
-        assert rule is not None
+        if rule is None:
+            raise RuntimeServiceError(f"the rule for {image_id} has been removed")
         files = await asyncio.to_thread(list_program_files, rule, dict(os.environ), str(Path.cwd()))
         return ImageRoot(ImageConfig(), (Path("/"),), program_files=files)
 

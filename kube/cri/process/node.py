@@ -4,7 +4,7 @@ from functools import partial
 
 from kube.cri.node_runtime import NodeRuntime, NodeRuntimeOptions
 from kube.cri.oci import node as oci
-from kube.cri.oci.host_images import HostImageService, MountableImageService
+from kube.cri.oci.host_images import HostImageService
 from kube.cri.process.automatic import AutomaticContainerManager
 from kube.cri.process.containers import HostProgramContainerManager
 from kube.cri.process.images import HostProgramImageService
@@ -16,8 +16,7 @@ run_test_container = partial(oci.run_test_container, in_memory=True)
 
 def make(options: NodeRuntimeOptions) -> NodeRuntime:
     programs = options.programs or HostProgramRunner((), options.clock, lambda: None)
-    images: MountableImageService = HostProgramImageService(programs, options.clock)
-    if options.host_images:
-        images = HostImageService((*programs.rules, *options.host_images), images)
+    others = HostProgramImageService(programs, options.clock)
+    images = HostImageService(lambda: (*programs.rules, *options.host_images), others)
     containers = AutomaticContainerManager if options.is_automatic else HostProgramContainerManager
     return oci.OciNode(options, images, RUNTIME, partial(containers, programs))

@@ -96,6 +96,13 @@ class SimulatedRuntime:
         """The number of pods with a sandbox."""
         return len(self._pods)
 
+    @property
+    def can_run_programs(self) -> bool:
+        return self._programs is not None
+
+    def use_programs(self, programs: HostProgramRunner | None) -> None:
+        self._programs = programs
+
     def listen(self, listener: EventListener | None) -> None:
         self._processes.listener = listener
 
@@ -242,7 +249,7 @@ class SimulatedRuntime:
         self,
         sandbox_id: str,
         config: ContainerConfig,
-        sandbox_config: PodSandboxConfig | None = None,  # noqa: ARG002  # the sandbox already has its config
+        sandbox_config: PodSandboxConfig | None = None,
     ) -> str:
         pod = self._find_pod_by_sandbox(sandbox_id)
         if pod is None or pod.sandbox.state is SandboxState.NOT_READY:
@@ -265,6 +272,7 @@ class SimulatedRuntime:
         container.memory_limit = config.linux.resources.memory_limit_in_bytes
         if rule is not None:
             container.config = config
+            pod.config = pod.config or sandbox_config  # the sandbox may be older than the node's first rule
         else:
             container.simulated_config = config
         pod.containers.insert(0, container)

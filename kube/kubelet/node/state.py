@@ -101,6 +101,8 @@ class NodeState:
         self.declared = declared
         self.explain_missing_program = explain_missing_program
         """Returns why this node must not start an image, or an empty string."""
+        self.on_rules_changed: Callable[[Callable[[str], bool]], None] = lambda _: None
+        """Tells the running kubelet that the programs of some images have changed. Its argument selects them."""
         self.attacher = attacher
         """Without an attacher, pods start without waiting for their volumes to be attached."""
         self.first_range = first_range
@@ -263,6 +265,9 @@ class NodeState:
     def forget_pod(self, uid: str) -> None:
         """Drops all state of a deleted pod."""
         self.release_pod_resources(uid)
+        self.reset_backoffs(uid)
+
+    def reset_backoffs(self, uid: str) -> None:
         self._container_backoffs.pop(uid, None)
         self._image_backoffs.pop(uid, None)
 

@@ -419,6 +419,12 @@ class PodWorker:
         return self._dirty or self._running or (self.stage is PodWorkerLifecycleStage.TERMINATING)
 
     @property
+    def is_guest(self) -> bool:
+        """Whether the pod is simulated on a node with real containers."""
+        guest = self._node.guest
+        return guest is not None and self._node.runtime is guest.runtime
+
+    @property
     def pod_with_latest_status(self) -> Pod:
         """The pod with the status that was last written, or is being written."""
         return self.pod if self._written is None else replace(self.pod, status=self._written)

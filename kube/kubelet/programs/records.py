@@ -26,9 +26,13 @@ class ProgramRecords:
     """Compares the records with the programs of this process. Methods raise ApiError."""
 
     def __init__(self, rules: Sequence[ImageRule], *, are_required: bool = False) -> None:
+        self._are_required = are_required
+        self.set_rules(rules)
+
+    def set_rules(self, rules: Sequence[ImageRule]) -> None:
         self._rules = rules
         self._own = {_name_record(each.image): each.image for each in rules}
-        if are_required:
+        if self._are_required:
             self._own[_REQUIRED] = "*"
 
     def infer_from_pods(self, pods: Iterable[Pod]) -> dict[str, str]:

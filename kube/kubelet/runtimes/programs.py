@@ -10,7 +10,15 @@ from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Container, Pod, Service
 from kube.client.typed import TypedClient
-from kube.cri.interface import NO_STATUS, ContainerConfig, ContainerState, ContainerStatus, Mount, PodStatus
+from kube.cri.interface import (
+    NO_STATUS,
+    ContainerConfig,
+    ContainerState,
+    ContainerStatus,
+    Mount,
+    PodStatus,
+    RuntimeServiceError,
+)
 from kube.cri.linux import LinuxContainerConfig
 from kube.cri.programs.entry_points import check_references
 from kube.cri.programs.file_names import symlink_renamed_file_mounts
@@ -160,9 +168,18 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
         folder = self._programs.directories.ensure_pod_dir(pod.metadata.uid)
         config = symlink_renamed_file_mounts(config, folder)
         message = folder / f"{container.name}.{config.attempt}.message"
+        if self._programs.find_image_rule(container.image) != rule:
+            raise RuntimeServiceError(f"the rule for {container.image} has just changed")
         return replace(
             config, mounts=(*config.mounts, Mount(container.termination_message_path, str(message)))
         )
+
+    async def create_container(
+        self, sandbox_id: str, config: ContainerConfig, pod: Pod, status: PodStatus
+    ) -> str:
+        if not self._programs.has_rule(config.image):
+            return await super().create_container(sandbox_id, config, pod, status)
+        return await self._runtime.create_container(sandbox_id, config, self._build_sandbox_config(pod, 0))
 
     async def _list_cluster_gaps(self, pod: Pod) -> list[str]:
         volumes = sorted(self._volumes.substituted.get(pod.metadata.uid, ()))

@@ -141,6 +141,10 @@ class KubeletServer:
         pod = self._pods.find(namespace, name)
         if pod is None:
             raise RuntimeServiceError("pod does not exist")
+        statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+        for each in statuses:
+            if each.container_id:  # the rule for its image may have changed since
+                return pod.metadata.uid, self._get_streaming(each.container_id)
         guest = self._node.guest
         if guest is not None and guest.accepts(pod):
             return pod.metadata.uid, guest.streams

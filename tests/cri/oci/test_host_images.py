@@ -194,7 +194,7 @@ async def test_only_the_rule_of_a_host_image_replaces_an_image_and_it_needs_a_co
     from kube.cri.oci.host_images import HostImageService
 
     rules = [ImageRule(image="plain", command="a"), ImageRule(image="host", host_image=True)]
-    images = HostImageService(rules, SimulatedImages(None, None))
+    images = HostImageService(lambda: rules, SimulatedImages(None, None))
     for name in ("plain", "other"):
         assert await images.image_status(ImageSpec(name)) == build_fake_image(name)
     image = await images.image_status(ImageSpec("host"))

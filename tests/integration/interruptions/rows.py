@@ -22,7 +22,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.simulation import LoopClock
 from kube.store import Put, Txn
 from kube.types import TypedClient
-from tests.cri.programs.workloads import build_pod, connect
+from tests.cri.programs.workloads import build_pod, connect, idle
 from tests.integration.interruptions.world import (
     SLOW_KIND,
     Awaited,
@@ -292,6 +292,13 @@ async def _(world):
     with suppress(KeyError):
         await world.cluster.kill_node("added")
     await world.cluster.add_node("added")
+
+
+@row("Cluster.set_program Cluster.remove_program", CLUSTERS)
+async def _(world):
+    await world.cluster.set_program("released", idle)
+    await world.cluster.remove_program("released")
+    assert "released" not in [each.image for each in world.cluster.config.image_rules]
 
 
 @row("Cluster.repair_node", CLUSTERS)
