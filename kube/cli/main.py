@@ -23,6 +23,7 @@ COMMANDS: Final = {
     "up": ("kube.cli.up.command", "Run a cluster, in the foreground unless --detach is given."),
     "list": ("kube.cli.clusters", "List the clusters of this user on this machine."),
     "down": ("kube.cli.clusters", "Stop clusters."),
+    "data": ("kube.cli.data", "Back up, restore or delete a data directory, with its volumes."),
     "kubeconfig": (
         "kube.cli.kubeconfig",
         "Print the running cluster's kubeconfig, or merge it into your own.",

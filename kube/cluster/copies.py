@@ -1,13 +1,17 @@
 """Takes a snapshot of a running cluster, and sets the clock of a cluster that is started from a snapshot."""
 
 from collections.abc import Iterable
+from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from msgspec import to_builtins
 from msgspec.structs import replace
 
+from kube.apimachinery.errors import ApiError
 from kube.apimachinery.serializer import enc_hook
 from kube.base.clock import AdvanceableClock, Clock
+from kube.base.concurrency.offload import run_in_thread
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import RUNTIMES, ClusterConfig
 from kube.cluster.nodes.in_process import ClusterNodes
@@ -16,6 +20,7 @@ from kube.snapshots import store as stores
 from kube.snapshots.contents import InheritedClusterSettings
 from kube.snapshots.snapshot import Snapshot
 from kube.store.kv import Store
+lazy from kube.snapshots import files
 
 _CLOCK_TOLERANCE_SECONDS: Final = 0.001
 
@@ -23,7 +28,7 @@ _CLOCK_TOLERANCE_SECONDS: Final = 0.001
 async def take_snapshot(
     config: ClusterConfig, store: Store, api: ClusterApiServer, machines: ClusterNodes, now: float
 ) -> Snapshot:
-    """Implements ``Cluster.snapshot``. Raises StoreError."""
+    """Implements ``Cluster.snapshot``. Raises StoreError or OSError."""
     running, killed = map(_switch_configs_to_simulated_runtime, machines.running_and_killed_node_configs())
     settings = InheritedClusterSettings(
         **{
@@ -31,8 +36,13 @@ async def take_snapshot(
             for name in InheritedClusterSettings.__struct_fields__
         }
     )
+    with suppress(ApiError):  # the copy also infers the records from its pods
+        await machines.store_program_records()
     contents = await stores.read_snapshot_contents(store, api.stored_keys())
     whole = replace(contents, nodes=running, killed=killed, settings=settings, time=now)
+    if (folder := machines.find_volumes_folder()) is not None:
+        archive, other_owners = await run_in_thread(partial(files.read_volumes, folder))
+        whole = replace(whole, files=archive, has_other_owners=other_owners)
     return Snapshot(whole, unsaved={"encryption": config.encryption})
 
 

@@ -48,6 +48,7 @@ from kube.store.kv import Store
 lazy from kube.actors.embedded_store import EmbeddedStore
 lazy from kube.cluster import manifests
 lazy from kube.cluster.host_access import HostPortPublisher
+lazy from kube.cluster.service_range import claim_service_range
 lazy from kube.controllers.kwok.controller import SimulatedMachines
 lazy from kube.cri.programs import preflight
 lazy from kube.scheduler.config.load import SchedulerConfiguration
@@ -149,14 +150,24 @@ class ClusterLifecycle:
         self.cleanup.actors.push_async_callback(self.store.stop_etcd_server)
         # Reading a data directory takes as long as its size and the disk require.
         with self.steps.pause_timeout() if self._plan.store == "built-in" else nullcontext():
-            store = await self.store.open(system, system.rng)
+            store = await self.store.open(
+                system, system.rng, raises_revision=self._may_meet_clients_of_original
+            )
         if (use_store := self._extensions.use_store) is not None:
             await self.cleanup.background.enter_async_context(use_store(store, self.clock.clock))
         if config.may_have_existing_data and config.seed is not None:
             # Mix the store's revision into the seed, or this run would generate names and UIDs that are
             # already in the store.
-            system.rng = system.rng.fork(f"revision {await store.current_revision()}")
+            original = config.snapshot_contents
+            revision = await store.current_revision() if original is None else original.revision
+            system.rng = system.rng.fork(f"revision {revision}")
         return store
+
+    @property
+    def _may_meet_clients_of_original(self) -> bool:
+        """A copy accepts the original's credentials, so a client that reconnects to the same port can't tell them apart."""
+        listen = self._config.listen
+        return listen is not None and bool(listen[1]) and self._extensions.use_store is None
 
     async def _open_session(self, store: Store) -> KeepAliveLeaseSession | None:
         if not self._config.is_store_shared:
@@ -174,6 +185,10 @@ class ClusterLifecycle:
         served = store if self._plan.store == "built-in" else cast("Store", FencedStore(store))
         if self._config.may_have_existing_data and (await store.range(_DEFAULT_NAMESPACE)).kvs:
             self.steps.has_data = True
+        if self._config.data_dir is not None and self._plan.store == "built-in":
+            await claim_service_range(
+                store, self._config.service_cluster_ip_range, has_data=self.steps.has_data
+            )
         self.steps.begin_startup_step("the API server was", state=self._api.startup_error)
         scheduler = self._scheduler if self._plan.has_scheduler else None
         self.cleanup.api.push_async_callback(self._api.aclose)
@@ -224,6 +239,7 @@ class ClusterLifecycle:
             transport=self._create_transport,
             store=store,
             renewals=self.renewals,
+            simulates_programs=self._extensions.simulates_programs,
         )
         cleanup.resources.push_async_callback(machines.aclose)
         cleanup.actors.push_async_callback(machines.shared.broadcaster.aclose)
@@ -263,13 +279,15 @@ class ClusterLifecycle:
 
     async def _take_over_earlier_run(self, run: RunningCluster) -> None:
         config, steps, machines = self._config, self.steps, run.machines
-        if config.snapshot_contents is not None:
-            await machines.restore_from_snapshot(config.snapshot_contents.killed)
         await machines.recover_program_files()
         autoscaled = await machines.find_autoscaled_nodes()
         # This step and the check of volumes read container IDs, which the cleanup below removes.
         steps.begin_startup_step("the record of the programs was")
         await steps.wait_until_done_or_blocked(machines.record_programs())
+        if config.snapshot_contents is not None:
+            with steps.pause_timeout():
+                lost = await machines.restore_from_snapshot(config.snapshot_contents)
+            await run.membership.mark_pods_lost(lost)
         if self._plan.store != "built-in":
             self.cleanup.membership.push_async_callback(run.membership.leave, machines)
         if run.has_earlier_data:

@@ -32,6 +32,8 @@ class ClusterExtensions(Struct, frozen=True, kw_only=True):
     """Entered before the API server starts, and left before anything stops."""
     while_stopping: Callable[[ProgramShutdown], Coroutine[Any, Any, None]] | None = None
     """Runs from the beginning of the stop, and is cancelled at its end."""
+    simulates_programs: bool = False
+    """Whether the pods of a snapshot are simulated even if they ran programs in the original."""
     kubectl: str = ""
     """The command line by which the user's kubectl reaches this cluster, for messages."""
 

@@ -44,7 +44,7 @@ class ClusterPrograms:
         self._config = config
         self._system = system
         self._api = api
-        self._volumes: ProvisionedVolumes | None = None
+        self.volumes: ProvisionedVolumes | None = None
         self.real_nodes = RealNodeNetworkAccess(partial(_list_real_node_runtimes, nodes))
         self.runner = HostProgramRunner(
             config.image_rules,
@@ -88,18 +88,18 @@ class ClusterPrograms:
 
     def open_volumes(self) -> ProvisionedVolumes:
         """From the first call on, the files of deleted PersistentVolumes are removed. Raises OSError or ValueError."""
-        if self._volumes is None:
+        if self.volumes is None:
             self._require_data_dir()
-            self._volumes = open_provisioned_volumes(
+            self.volumes = open_provisioned_volumes(
                 self.runner.directories,
                 partial(record_volume_use, self._store) if self._config.has_lasting_store else None,
                 partial(forget_volume_use, self._store) if self._config.has_lasting_store else None,
             )
             reclaimer = partial(
-                VolumeReclaimer, self._api.reader.transport, self._volumes, reports_orphans=False
+                VolumeReclaimer, self._api.reader.transport, self.volumes, reports_orphans=False
             )
             self._system.components.spawn(reclaimer, name="program-volume-reclaimer")
-        return self._volumes
+        return self.volumes
 
     def _require_data_dir(self) -> None:
         if self._config.store is not None and self._config.data_dir is None:

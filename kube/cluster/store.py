@@ -4,12 +4,13 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import cast
 
-from msgspec.structs import force_setattr
+from msgspec.structs import force_setattr, replace
 
 from kube.actors.embedded_store import connect_to_etcd, create_store, serve_etcd_api
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_store_member_actors
 from kube.base.chance import SeededRandom
+from kube.base.clock import SystemClock
 from kube.cluster.config import ClusterConfig
 from kube.cluster.ownership.other_kubernetes import require_no_other_kubernetes
 from kube.cluster.plan import StoreKind
@@ -19,6 +20,7 @@ from kube.store.front import DeferredWrites
 from kube.store.kv import Store
 from kube.store.metrics import add_raft_metrics
 lazy from kube.cluster.ownership import directory as directories
+lazy from kube.etcd.backup.restore import choose_restored_revision
 lazy from kube.snapshots.store import restore_snapshot_into_store
 lazy from kube.store.wal.member_count import read_member_count
 
@@ -45,8 +47,8 @@ class ClusterStore:
         self._parts = AsyncExitStack()
         self._front = AsyncExitStack()
 
-    async def open(self, system: ActorSystem, rng: SeededRandom) -> Store:
-        """Starts the store, or connects to an external one.
+    async def open(self, system: ActorSystem, rng: SeededRandom, *, raises_revision: bool = False) -> Store:
+        """Starts the store, or connects to an external one. ``raises_revision`` applies to a snapshot's copy.
 
         Raises StoreError if etcd cannot be reached. May also raise ConfigurationError, DataDirectoryError, ListenError,
         EtcdURLError, MissingGrpcDependencyError or SnapshotError.
@@ -55,7 +57,7 @@ class ClusterStore:
         if self._kind == "built-in":
             if path is not None:
                 directories.require_own_store(path)
-            return await self._start_local_store(system, rng)
+            return await self._start_local_store(system, rng, raises_revision=raises_revision)
         given = cast("Store", self._config.store)
         if self._kind == "etcd":
             given = await connect_to_etcd(cast("str | Etcd3Config", given), system.clock, self._parts)
@@ -75,7 +77,9 @@ class ClusterStore:
     async def aclose(self) -> None:
         await self._parts.aclose()
 
-    async def _start_local_store(self, system: ActorSystem, rng: SeededRandom) -> Store:
+    async def _start_local_store(
+        self, system: ActorSystem, rng: SeededRandom, *, raises_revision: bool
+    ) -> Store:
         config = StoreConfig(replicas=self._config.replicas)
         store = await create_store(
             system,
@@ -86,6 +90,9 @@ class ClusterStore:
             deferred=self._deferred,
         )
         if (original := self._config.snapshot_contents) is not None:
+            if raises_revision:
+                revision = choose_restored_revision(original.revision, SystemClock().now())
+                original = replace(original, revision=revision)
             restore_snapshot_into_store(
                 store.front, original, cast("bytes", self._config.encryption), rng.fork("snapshot")
             )

@@ -65,7 +65,7 @@ class ScenarioWorld:
         # ``volumes`` does the work of the attach/detach controller, which would wait for a driver in vain.
         settings["controllers"] = (*settings["controllers"], "-attachdetach")
         settings["extensions"] = ClusterExtensions(
-            wrap_transport=self._wrap_transport, node_parts=self._add_attacher
+            wrap_transport=self._wrap_transport, node_parts=self._add_attacher, simulates_programs=True
         )
         self.cluster = Cluster(**settings)
         self.volumes = SingleNodeVolumes(loaded.all_objects(), self.cluster)

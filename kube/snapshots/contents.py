@@ -1,13 +1,18 @@
-"""The contents of a snapshot, and its file format, which is a version line followed by gzipped JSON."""
+"""The contents of a snapshot, and its file format, which begins with a line that has the format's number.
+
+In format 1, gzipped JSON follows. In format 2, a line with that JSON's size comes first, and a gzipped tar archive
+of files last. A snapshot without files has format 1, which all releases read.
+"""
 
 import gzip
 import io
 import zlib
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import IO, Final
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kube.apimachinery import serializer
 from kube.apiserver.bootstrap import master_leases
@@ -18,7 +23,8 @@ from kube.store.kv import KeyValue
 from kube.store.lease import LeaseSnapshot
 
 MAGIC: Final = b"kube-actors snapshot "
-FORMAT: Final = 1
+FORMAT: Final = 2
+_MAX_LINE_BYTES: Final = 64
 PROCESS_LEASE_PREFIXES: Final = (
     master_leases.PREFIX,
     b"/registry/leases/kube-system/kube-controller-manager",
@@ -84,10 +90,20 @@ class SnapshotContents(Struct, frozen=True, kw_only=True):
     time: float = 0.0
     """The cluster's wall clock time when the snapshot was taken."""
     gaps: DumpGaps = DumpGaps()
+    replicas: int = 0
+    """Set only in the backup of a data directory, which has all of the store's keys, and no ``nodes``."""
+    files: bytes = b""
+    """The archive, whose names are relative to the directory of the nodes. It is not part of the JSON."""
+    has_other_owners: bool = False
+    """Whether some of the files belong to users of containers."""
 
 
 def encode(contents: SnapshotContents) -> bytes:
-    return b"%s%d\n%s" % (MAGIC, FORMAT, gzip.compress(serializer.encode(contents), 3, mtime=0))
+    """A backup's archive may be too large for memory, so its writer appends that to the result."""
+    packed = gzip.compress(serializer.encode(replace(contents, files=b"")), 3, mtime=0)
+    if not (contents.files or contents.replicas):
+        return b"%s1\n%s" % (MAGIC, packed)
+    return b"%s%d\n%d\n%s%s" % (MAGIC, FORMAT, len(packed), packed, contents.files)
 
 
 def _decompress(packed: bytes, name: str) -> bytearray:
@@ -116,13 +132,34 @@ def decode_snapshot_file(data: bytes, name: str) -> SnapshotContents:
     """Decodes a snapshot file's ``data``, which must begin with MAGIC. Raises ValueError, using ``name`` in
     the message.
     """
-    version, _, packed = data.removeprefix(MAGIC).partition(b"\n")
+    file = io.BytesIO(data)
+    return replace(read_without_files(file, name), files=file.read())
+
+
+def read_without_files(file: IO[bytes], name: str) -> SnapshotContents:
+    """Leaves ``file`` at the beginning of its archive. Raises ValueError."""
+    if file.read(len(MAGIC)) != MAGIC:
+        raise ValueError(
+            f"{name} is not a snapshot. For a backup in etcd's format, use kube store snapshot restore"
+        )
+    version = file.readline(_MAX_LINE_BYTES).removesuffix(b"\n")
     if not version.isdigit():
         raise ValueError(f"{name} is damaged: its first line does not end with the number of a format")
-    if int(version) != FORMAT:
+    if not 1 <= int(version) <= FORMAT:
         raise ValueError(
             f"{name} has format {int(version)}, and this release reads {FORMAT}: upgrade kube-actors"
         )
+    if int(version) == 1:
+        return _decode_json(file.read(), name)
+    size = file.readline(_MAX_LINE_BYTES).removesuffix(b"\n")
+    start, end = file.tell(), file.seek(0, io.SEEK_END)
+    if not size.isdigit() or start + int(size) >= end:
+        raise ValueError(f"{name} is damaged: its end is missing")
+    file.seek(start)
+    return _decode_json(file.read(int(size)), name)
+
+
+def _decode_json(packed: bytes, name: str) -> SnapshotContents:
     try:
         return msgspec.json.decode(
             _decompress(packed, name),

@@ -21,7 +21,7 @@ class SnapshotError(ConfigurationError):
 
 
 class Snapshot:
-    """The objects and nodes of a cluster at one moment. ``Cluster(snapshot=snapshot)`` starts a copy.
+    """The objects, nodes and volumes of a cluster at one moment. ``Cluster(snapshot=snapshot)`` starts a copy.
 
     Create one with ``Cluster.snapshot`` or ``Snapshot.load``. Snapshots are immutable.
     """
@@ -84,7 +84,9 @@ class Snapshot:
         }
         if not self.contents.time:  # only a dump has no time, and its copy claims nothing about commands
             inherited["assume_success"] = True
-        return {"nodes": 0, **inherited, **self._unsaved}
+        if not self.contents.replicas:  # a data directory gets its nodes from the arguments
+            inherited["nodes"] = 0
+        return {**inherited, **self._unsaved}
 
     def __bytes__(self) -> bytes:
         """Return the snapshot in its file format."""

@@ -24,15 +24,20 @@ lazy from kube.apiserver.storage import encryption_configuration
 
 _REGISTRY_KEY_PREFIX: Final = b"/registry/"
 _ENCRYPTED_VALUE_PREFIX: Final = b"k8s:enc:"
+_OWN_PREFIX: Final = b"/kube-actors/"
+_INHERITED_PREFIXES: Final = (b"/kube-actors/pki/", b"/kube-actors/kubernetes-version")
 _PAGE_SIZE: Final = 1000
 
 
-async def read_snapshot_contents(store: Store, others: Mapping[bytes, bytes]) -> SnapshotContents:
-    """Returns all objects at the current revision, plus the extra keys in ``others``. Raises StoreError."""
-    revision, start = await store.current_revision(), _REGISTRY_KEY_PREFIX
+async def read_snapshot_contents(
+    store: Store, others: Mapping[bytes, bytes], *, prefix: bytes = _REGISTRY_KEY_PREFIX
+) -> SnapshotContents:
+    """Returns the keys under ``prefix`` at the current revision, plus the extra keys in ``others``. Raises StoreError."""
+    revision, start = await store.current_revision(), prefix or b"\0"
+    end = prefix_end(prefix) if prefix else b"\0"
     keys = [KeyValue(key, value, revision, revision, 1, 0) for key, value in others.items()]
     while True:
-        page = await store.range(start, prefix_end(_REGISTRY_KEY_PREFIX), revision=revision, limit=_PAGE_SIZE)
+        page = await store.range(start, end, revision=revision, limit=_PAGE_SIZE)
         keys += [
             replace(kv, content=kv.value) for kv in page.kvs if not kv.key.startswith(PROCESS_LEASE_PREFIXES)
         ]
@@ -55,6 +60,10 @@ def restore_snapshot_into_store(
     EncryptionConfiguration ``encryption`` can't decrypt the values.
     """
     keys = contents.keys
+    if contents.replicas:  # the original's records of its processes and directories don't describe a copy
+        keys = tuple(
+            kv for kv in keys if not kv.key.startswith(_OWN_PREFIX) or kv.key.startswith(_INHERITED_PREFIXES)
+        )
     if encryption:
         keys = tuple(_encrypt_values(keys, encryption, rng))
     elif unreadable := next((kv for kv in keys if kv.content.startswith(_ENCRYPTED_VALUE_PREFIX)), None):

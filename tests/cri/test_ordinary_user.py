@@ -20,6 +20,7 @@ TESTS = (
     "tests/cri/oci/test_host_images.py::test_a_mounted_file_keeps_its_name_for_a_program[process]",
     "tests/cri/oci/test_host_view.py",
     "tests/cli/kind/test_node_files.py",
+    "tests/cluster/test_data_directory.py::test_the_files_of_a_containers_user_are_saved_deleted_and_restored",
     "tests/cri/process/test_volumes.py",
     "tests/cri/process/test_automatic.py::test_another_user_needs_subordinate_ids",
     "tests/cri/programs/test_mounts.py",

@@ -200,12 +200,15 @@ class ContainerNodeFactory:
             number += 1
         return number
 
+    def ensure_volumes_folder(self) -> Path:
+        return self._folder.ensure_node_dir(VOLUMES_DIR_NAME)
+
     def _ensure_provisioned_volumes(
         self, router: NodeLinuxNamespaces, transport: Transport
     ) -> ProvisionedVolumes:
         if self._volumes is None:
             volumes = self._volumes = ProvisionedVolumes(
-                self._folder.ensure_node_dir(VOLUMES_DIR_NAME),
+                self.ensure_volumes_folder(),
                 router.remove_directories,
                 is_lasting=self._folder.kept is not None,
             )

@@ -1,54 +1,97 @@
-"""The background process of ``kind create cluster``.
+"""The background process of ``kind create cluster`` and ``kind start cluster``.
 
-Its arguments are the cluster's name, the value of ``--kubeconfig``, the options as JSON, the name of the configuration
-file, and the path of a copy of it.
+Its arguments are the cluster's name, and the path of a file with its ``ClusterRecord``.
 """
 
+import asyncio
 import gc
 import io
 import os
+import socket
 import sys
 from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager, contextmanager, redirect_stderr
+from contextlib import asynccontextmanager, contextmanager, redirect_stderr, suppress
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
+from urllib.parse import urlsplit
 
 import msgspec
+from msgspec.structs import replace
 
 from kube.apimachinery.config_files import ConfigFileError
 from kube.base import logging
 from kube.base.private_files import mark_secret
 from kube.cli.errors import CommandError
 from kube.cli.flags.options import image_directory
-from kube.cli.kind.clusters import AUDIT_LOG, PREFIX
+from kube.cli.kind.clusters import (
+    AUDIT_LOG,
+    PREFIX,
+    ClusterRecord,
+    delete_data,
+    get_data_dir,
+    get_record_path,
+    read_record,
+    write_record,
+)
 from kube.cli.runner import run
 from kube.cli.up.detached import redirect_output_to_log
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.names import NamedCluster, reserve_cluster_name
+from kube.store.wal.disk import DataDirectoryError
 lazy from kube.cli.envtest.process import run_cluster_until_signal
 lazy from kube.cli.kind.component_pods import keep_component_pods
 lazy from kube.cluster.cluster import Cluster
+lazy from kube.cluster.plan import ClusterExtensions
+lazy from kube.cluster.shutdown import ProgramShutdown
+
+_POLL_SECONDS: Final = 0.1
 
 
-def _build_settings(options: str, source: str, copy: str) -> dict[str, Any]:
+def _build_settings(record: ClusterRecord) -> dict[str, Any]:
     from kube.cli.kind.settings import Options, build_cluster_settings  # noqa: PLC0415  # lazy import: imports are faster once the garbage collector is off
 
     warnings = io.StringIO()
     with redirect_stderr(warnings):
-        settings = build_cluster_settings(
-            Path(copy).read_bytes(), source, msgspec.json.decode(options, type=Options)
-        )
+        options = msgspec.json.decode(record.options, type=Options)
+        settings = build_cluster_settings(record.config, record.source, options)
     # Several nodes often have the same warning.
     sys.stderr.writelines(dict.fromkeys(warnings.getvalue().splitlines(keepends=True)))
     sys.stderr.flush()
-    return settings | {"image_dir": image_directory().absolute()}
+    host, port = settings["listen"]
+    if not port and _is_free(host, record.port):  # copies of the kubeconfig have the previous port
+        port = record.port
+    return settings | {
+        "image_dir": image_directory().absolute(),
+        "listen": (host, port),
+        "data_dir": get_data_dir(options.name),
+        "extensions": ClusterExtensions(while_stopping=partial(_kill_pods_if_deleted, options.name)),
+    }
+
+
+def _is_free(host: str, port: int) -> bool:
+    try:
+        socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET).close()
+    except OSError:
+        return False
+    return True
+
+
+async def _kill_pods_if_deleted(name: str, shutdown: ProgramShutdown) -> None:
+    """The pods of a deleted cluster have nothing to save, even if it was already stopping."""
+    while get_record_path(name).exists():  # noqa: ASYNC110  # another process removes the file
+        await asyncio.sleep(_POLL_SECONDS)
+    shutdown.kill()
 
 
 @asynccontextmanager
-async def _complete_cluster(named: NamedCluster, cluster: Cluster) -> AsyncIterator[None]:
+async def _complete_cluster(
+    named: NamedCluster, record: ClusterRecord, cluster: Cluster
+) -> AsyncIterator[None]:
     async with keep_component_pods(cluster):
+        started = replace(record, port=urlsplit(cluster.url).port or 0, node_names=tuple(cluster.nodes))
+        write_record(get_record_path(named.name.removeprefix(PREFIX)), started)
         with _register_cluster(named, cluster):
             yield
 
@@ -66,7 +109,7 @@ def _register_cluster(named: NamedCluster, cluster: Cluster) -> Iterator[None]:
         "server": cluster.url,
         "kubeconfig": str(path),
         "nodes": len(cluster.nodes),
-        "store": "memory",
+        "store": str(cluster.config.data_dir),
         "runtime": cluster.config.default_runtime,
         "published": cluster.published,
         "pid": os.getpid(),
@@ -81,17 +124,24 @@ def _register_cluster(named: NamedCluster, cluster: Cluster) -> Iterator[None]:
 def main() -> None:
     gc.disable()  # garbage collection would slow down startup
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+    name = sys.argv[1]
+    record = read_record(Path(sys.argv[2]))
+    is_new = not record.node_names
     try:
-        if sys.argv[2]:
-            mark_secret(sys.argv[2])
-        settings = _build_settings(*sys.argv[3:])
-        named = reserve_cluster_name(PREFIX + sys.argv[1])
+        with suppress(FileNotFoundError):  # the cluster may need nothing of it
+            os.chdir(record.directory)
+        if record.kubeconfig:
+            mark_secret(record.kubeconfig)
+        settings = _build_settings(record)
+        named = reserve_cluster_name(PREFIX + name)
         redirect_output_to_log(named)
-        (named.directory / AUDIT_LOG).unlink(missing_ok=True)  # left by an earlier cluster with this name
+        if is_new:  # an earlier cluster with this name may have left these
+            (named.directory / AUDIT_LOG).unlink(missing_ok=True)
+            delete_data(name)
         logging.configure(level="WARNING")
-        run(run_cluster_until_signal(settings, partial(_complete_cluster, named)))
-    except (CommandError, ConfigFileError, KubeconfigError, OSError) as error:
-        sys.exit(f"ERROR: failed to create cluster: {error}")
+        run(run_cluster_until_signal(settings, partial(_complete_cluster, named, record)))
+    except (CommandError, ConfigFileError, DataDirectoryError, KubeconfigError, OSError) as error:
+        sys.exit(f"ERROR: failed to {'create' if is_new else 'start'} cluster: {error}")
 
 
 if __name__ == "__main__":

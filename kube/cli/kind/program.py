@@ -27,12 +27,23 @@ from kube.cli.errors import CommandError
 from kube.cli.flags.text import require_utf8_arguments, split_comma_list
 from kube.cli.kind import config as configs
 from kube.cli.kind.arguments import rewrite_arguments
-from kube.cli.kind.clusters import PREFIX, get_named_cluster, list_running_kind_clusters
+from kube.cli.kind.clusters import (
+    PREFIX,
+    ClusterRecord,
+    delete_data,
+    get_named_cluster,
+    get_record_path,
+    list_node_names,
+    list_running_kind_clusters,
+    read_record,
+    write_record,
+)
 from kube.cli.stand_ins import PYTHON
 from kube.cli.up.detached import launch_detached_cluster
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.names import Facts
+from kube.store.wal.disk import DataDirectoryError
 lazy from kube.apimachinery.errors import ApiError
 lazy from kube.cli.kind import images, logs
 
@@ -98,11 +109,17 @@ def _find_cluster(name: str, nodes: tuple[str, ...] = ()) -> Facts:
     does not exist.
     """
     facts = list_running_kind_clusters().get(name)
+    if facts is None and get_record_path(name).exists():
+        raise CommandError(_describe_stopped_cluster(name))
     if facts is None:
         raise CommandError(f'no nodes found for cluster "{name}"')
     if unknown := set(split_comma_list(",".join(nodes))).difference(facts["nodeNames"]):
         raise CommandError(f'unknown node: "{min(unknown)}"')
     return facts
+
+
+def _describe_stopped_cluster(name: str) -> str:
+    return f'the cluster "{name}" is stopped: start it with kind start cluster --name {name}'
 
 
 def _kubeconfig_paths(path: str) -> tuple[Path, ...]:
@@ -116,17 +133,24 @@ def _merge_kubeconfig(name: str, path: str) -> None:
     _print_stderr(f'Set kubectl context to "{PREFIX}{name}"')
 
 
-def _stop_cluster(name: str) -> None:
-    with redirect_stdout(io.StringIO()):
-        click.get_current_context().invoke(down, names=(PREFIX + name,))
+def _remove_cluster(name: str) -> None:
+    get_record_path(name).unlink(missing_ok=True)  # without it, the cluster's process kills its pods at once
+    if get_named_cluster(name).read_info() is not None:
+        with redirect_stdout(io.StringIO()):
+            click.get_current_context().invoke(down, names=(PREFIX + name,))
+    delete_data(name)
+
+
+def _launch_cluster(name: str, record_path: Path) -> Facts:
+    return launch_detached_cluster([*PYTHON, "kube.cli.kind.process", name, str(record_path)])[1]
 
 
 def _delete_cluster(name: str, path: str) -> None:
     cluster = get_named_cluster(_validate_cluster_name(name))
-    facts = cluster.read_info()
-    if facts is not None:
-        _stop_cluster(name)
-        _print_stderr(f"Deleted nodes: {_format_quoted_names(facts.get('nodeNames', []))}")
+    nodes = list_node_names().get(name)
+    _remove_cluster(name)
+    if nodes is not None:
+        _print_stderr(f"Deleted nodes: {_format_quoted_names(nodes)}")
     # If the directory is missing, keep the kubeconfig entries: they may belong to the real kind tool.
     if cluster.directory.exists():
         for each in _kubeconfig_paths(path):
@@ -144,7 +168,8 @@ delete = click.Group("delete", help="Deletes clusters.")
 get = click.Group("get", help="Prints clusters, nodes or a kubeconfig.")
 export = click.Group("export", help="Exports a kubeconfig or logs.")
 load = click.Group("load", help="Loads images into the nodes.")
-for _group in (create, delete, get, export, load):
+start = click.Group("start", help="Starts a cluster again. kind itself leaves that to Docker.")
+for _group in (create, delete, get, export, load, start):
     kind.add_command(_group)
 
 
@@ -178,16 +203,20 @@ def create_cluster(
             data = stream.read()
     config = configs.read(data, source)
     name = _validate_cluster_name(name or config.name or "kind")
-    if name in list_running_kind_clusters():
-        raise CommandError(
-            f'failed to create cluster: node(s) already exist for a cluster with the name "{name}"'
-        )
+    if name in list_node_names():
+        message = f'failed to create cluster: node(s) already exist for a cluster with the name "{name}"'
+        if name not in list_running_kind_clusters():
+            message += f"; {_describe_stopped_cluster(name)}, or delete it"
+        raise CommandError(message)
     _print_stderr(f'Creating cluster "{name}" ...')
     options = json.dumps(chosen | {"name": name, "image": image})
+    kept = str(Path(path).absolute()) if path else ""
+    record = ClusterRecord(
+        options=options, source=source, config=data, directory=str(Path.cwd()), kubeconfig=kept
+    )
     with TemporaryDirectory() as folder:
-        (copy := Path(folder, "kind.yaml")).write_bytes(data)
-        arguments = (name, path, options, source, str(copy))
-        facts = launch_detached_cluster([*PYTHON, "kube.cli.kind.process", *arguments])[1]
+        write_record(Path(folder, "record"), record)
+        facts = _launch_cluster(name, Path(folder, "record"))
     _print_stderr(f" ✓ Preparing nodes {'📦 ' * facts['nodes']}\n ✓ Starting control-plane 🕹️")
     _print_stderr(f" • This is kube-actors {VERSION} with the runtime {facts['runtime']}")
     for of_node, port in facts["published"].items():
@@ -195,12 +224,26 @@ def create_cluster(
     try:
         _merge_kubeconfig(name, path)
     except KubeconfigError:
-        _stop_cluster(name)
+        _remove_cluster(name)
         raise
     flag = f" --kubeconfig {shlex.quote(path)}" if path else ""
     _print_stderr(
         f"You can now use your cluster with:\n\nkubectl cluster-info --context {PREFIX}{name}{flag}"
     )
+
+
+@start.command("cluster")
+@_make_cluster_name_option()
+@_kubeconfig_option
+def start_cluster(name: str, path: str) -> None:
+    """Starts a cluster with its data after a reboot or kube down."""
+    if name not in list_node_names():
+        raise CommandError(f'unknown cluster "{name}"')
+    if name not in list_running_kind_clusters():
+        _print_stderr(f'Starting cluster "{name}" ...')
+        _launch_cluster(name, get_record_path(name))
+        path = path or read_record(get_record_path(name)).kubeconfig
+    _merge_kubeconfig(name, path)
 
 
 @delete.command("cluster")
@@ -220,7 +263,7 @@ def delete_clusters(names: tuple[str, ...], everything: bool, path: str) -> None
     """Deletes one or more clusters."""
     if not names and not everything:
         raise CommandError("no cluster names provided")
-    chosen = list(list_running_kind_clusters() if everything else names)
+    chosen = list(list_node_names() if everything else names)
     for name in chosen:
         _delete_cluster(name, path)
     _print_stderr(f"Deleted clusters: {_format_quoted_names(chosen)}")
@@ -229,8 +272,10 @@ def delete_clusters(names: tuple[str, ...], everything: bool, path: str) -> None
 @get.command("clusters")
 def get_clusters() -> None:
     """Lists the clusters by name."""
-    names = "\n".join(list_running_kind_clusters())
-    click.echo(names or "No kind clusters found.", err=not names)
+    names = list_node_names()
+    click.echo("\n".join(names) or "No kind clusters found.", err=not names)
+    for name in sorted(names.keys() - list_running_kind_clusters().keys()):
+        _print_stderr(_describe_stopped_cluster(name))
 
 
 @get.command("nodes")
@@ -238,8 +283,8 @@ def get_clusters() -> None:
 @click.option("--all-clusters", "-A", is_flag=True, help="List the nodes of all clusters.")
 def get_nodes(name: str, all_clusters: bool) -> None:
     """Lists the nodes by name."""
-    clusters = [facts for each, facts in list_running_kind_clusters().items() if all_clusters or each == name]
-    nodes = "\n".join(node for facts in clusters for node in facts["nodeNames"])
+    clusters = [names for each, names in list_node_names().items() if all_clusters or each == name]
+    nodes = "\n".join(node for names in clusters for node in names)
     nothing = (
         "No kind nodes for any cluster." if all_clusters else f'No kind nodes found for cluster "{name}".'
     )
@@ -357,7 +402,7 @@ def main() -> None:
         )
     except click.ClickException as error:
         _exit_with_error(error.format_message())
-    except (ConfigFileError, KubeconfigError, OSError) as error:
+    except (ConfigFileError, DataDirectoryError, KubeconfigError, OSError) as error:
         _exit_with_error(str(error))
     except click.Abort, KeyboardInterrupt:
         sys.exit(130)

@@ -99,6 +99,8 @@ def save(  # noqa: PLR0917  # click passes the options as keyword arguments
     except (BackupError, DataDirectoryError) as error:
         raise CommandError(str(error)) from None
     click.echo(f"Snapshot saved at {file}")
+    if data_dir is not None and any(data_dir.glob("nodes/persistent_volumes/*")):
+        click.echo("It lacks the files of the volumes. To save those too, use kube data save.", err=True)
 
 
 def _save_directory(file: Path, data_dir: Path, member: str | None, *, salvage: bool) -> None:
@@ -279,10 +281,9 @@ def format_etcdutl_table(headings: tuple[str, ...], row: tuple[str, ...]) -> str
 @click.option(
     "--bump-revision",
     type=click.IntRange(min=0),
-    default=1_000_000_000,
-    show_default=True,
     help="Add this number to the revision, and compact the history. Clients that have seen later revisions then read "
-    "everything again, instead of missing changes. 0 keeps the backup's revision and history.",
+    "everything again, instead of missing changes. 0 keeps the backup's revision and history.  "
+    "[default: up to the time in microseconds, or 1000000000 with --initial-cluster]",
 )
 @click.option(
     "--mark-compacted", is_flag=True, help="etcdutl's flag for that compaction, which needs none here."
@@ -297,7 +298,7 @@ def restore(  # noqa: PLR0917  # click passes the options as keyword arguments
     initial_advertise_peer_urls: str,
     skip_hash_check: bool,
     without_users: bool,
-    bump_revision: int,
+    bump_revision: int | None,
     mark_compacted: bool,
 ) -> None:
     """Create a new store from the backup in FILE, which may also come from etcd.
@@ -312,7 +313,7 @@ def restore(  # noqa: PLR0917  # click passes the options as keyword arguments
         raise click.UsageError(
             "--replicas is for a store in one process, --initial-cluster for one of several: give one of them"
         )
-    if mark_compacted and not bump_revision:
+    if mark_compacted and bump_revision == 0:
         raise click.UsageError("--bump-revision 0 keeps the history: leave out --mark-compacted")
     logging.configure(level="WARNING")
     try:
@@ -325,6 +326,8 @@ def restore(  # noqa: PLR0917  # click passes the options as keyword arguments
             ).validate()
         backup = read_backup(file, skip_hash_check=skip_hash_check)
         _check_users(file, backup, without_users=without_users)
+        if bump_revision is None:
+            bump_revision = _choose_bump(backup, is_one_of_several=bool(initial_cluster))
         if bump_revision:
             backup = restoring.bump_revision(backup, bump_revision)
         if initial_cluster:
@@ -338,6 +341,13 @@ def restore(  # noqa: PLR0917  # click passes the options as keyword arguments
     click.echo(f"Restored {file} to {data_dir}")
     if bump_revision and not is_flag_set("bump_revision"):
         click.echo("Its revision is raised, and its history compacted. To keep both, pass --bump-revision 0.")
+
+
+def _choose_bump(backup: Backup, *, is_one_of_several: bool) -> int:
+    if is_one_of_several:  # the members are restored at different times, and must get the same revision
+        return 1_000_000_000
+    saved = backup.contents.state.kv.revision
+    return restoring.choose_restored_revision(saved, SystemClock().now()) - saved
 
 
 def _check_users(file: Path, backup: Backup, *, without_users: bool) -> None:

@@ -232,7 +232,7 @@ GROUPS: Final = {
 @click.option(
     "--service-cluster-ip-range",
     metavar="CIDR",
-    help="The IP range of Services. Not allowed with --data-dir or --store. With simulated nodes, give "
+    help="The IP range of Services. Not allowed with --store or --etcd-port. With simulated nodes, give "
     "IPV4,IPV6 for dual-stack.  [default: 10.96.0.0/12]",
 )
 @click.option(
@@ -356,7 +356,9 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
             del settings["nodes"]
     if original is not None:
         if data_dir is not None or store is not None:
-            raise click.UsageError("--from starts a copy in memory: leave out --data-dir and --store")
+            raise click.UsageError(
+                "--from starts a copy in memory: leave out --data-dir and --store, or use kube data restore"
+            )
         settings = _settings_from_snapshot(original, settings)
     # With --merge, the cluster needs a name for its context in ~/.kube/config.
     cluster = reserve_cluster_name(name) if name or merge or is_detached or not path else NamedCluster()

@@ -60,6 +60,12 @@ class Membership:
         if self.registry is not None:
             await wait(peers.PeerMonitor(self.registry, machines, self._create_cleanup).retire_absent_peers())
 
+    async def mark_pods_lost(self, uids: Collection[str]) -> None:
+        """Corrects the statuses in a snapshot's copy, as a restart does."""
+        if uids:
+            self._steps.begin_startup_step("the statuses of the original were")
+            await self._steps.wait_until_done_or_blocked(self._create_cleanup().mark_pods_lost(uids))
+
     def watch_peers(self, machines: ClusterNodes, clock: Clock) -> None:
         if self.registry is not None:
             monitor = peers.PeerMonitor(self.registry, machines, self._create_cleanup)

@@ -76,7 +76,7 @@ class RestartCleanup:
             previous -= await registration.registry.list_foreign_nodes()
         if not previous:
             return
-        await self._correct_pods(pods, previous, is_alone=registration.is_alone)
+        await self._correct_pods(pods, _select_uids(pods, previous), is_alone=registration.is_alone)
         dropped = previous.difference(starting, fake)
         dropped_nodes = [each for each in nodes if each.metadata.name in dropped]
         _warn_of_dropped_nodes(dropped_nodes)
@@ -102,7 +102,7 @@ class RestartCleanup:
             return
         names = {each.metadata.name for each in nodes}
         pods = await list_with_retry(self._client, Pod)
-        await self._correct_pods(pods, names, is_alone=False)
+        await self._correct_pods(pods, _select_uids(pods, names), is_alone=False)
         await self._retire_nodes(nodes)
         if evict:
             get_logger(USER).warning(
@@ -112,9 +112,12 @@ class RestartCleanup:
             )
             await self._evict_pods([each for each in pods if not _has_claim(each)], names)
 
-    async def _correct_pods(self, pods: Sequence[Pod], ended: Collection[str], *, is_alone: bool) -> None:
-        lost = [each for each in pods if each.spec.node_name in ended]
-        still_ready = [each for each in pods if each.spec.node_name not in ended and is_pod_ready(each)]
+    async def mark_pods_lost(self, uids: Collection[str]) -> None:
+        await self._correct_pods(await list_with_retry(self._client, Pod), uids, is_alone=False)
+
+    async def _correct_pods(self, pods: Sequence[Pod], uids: Collection[str], *, is_alone: bool) -> None:
+        lost = [each for each in pods if each.metadata.uid in uids]
+        still_ready = [each for each in pods if each.metadata.uid not in uids and is_pod_ready(each)]
         await self._correct(lost, partial(stale_status.mark_containers_lost, now=self._now))
         if lost or is_alone:
             await self._correct_workloads(lost, still_ready, is_alone=is_alone)
@@ -236,6 +239,10 @@ class RestartCleanup:
                 count=len(errors),
                 error=str(errors[0]),
             )
+
+
+def _select_uids(pods: Iterable[Pod], nodes: Collection[str]) -> set[str]:
+    return {each.metadata.uid for each in pods if each.spec.node_name in nodes}
 
 
 def _warn_of_dropped_nodes(nodes: Sequence[Node]) -> None:

@@ -42,9 +42,10 @@ from kube.cluster.nodes.assembly import assemble_nodes, choose_failure_rng
 from kube.cluster.ownership.control_planes import NODE_KEY_PREFIX
 from kube.controllers.nodeipam import CidrSet, default_cluster_cidr
 from kube.cri.programs.references import RUNTIME as PROCESS
-from kube.cri.programs.rules import ImageRule, matches_any_spelling
+from kube.cri.programs.rules import ImageRule, has_rule, matches_any_spelling
 from kube.kubelet.config import COMPONENT as KUBELET
 from kube.kubelet.config import KubeletConfig
+from kube.kubelet.container import all_containers
 from kube.kubelet.programs.records import ProgramRecords
 from kube.kubelet.server.streams import KubeletServer
 from kube.store.errors import StoreError
@@ -61,9 +62,13 @@ lazy from kube.cluster.programs import ClusterPrograms
 lazy from kube.cri import runtimes
 lazy from kube.cri.programs import preflight
 lazy from kube.cri.programs.capacity import divide_machine
+lazy from kube.cri.programs.directories import VOLUMES_DIR_NAME
 lazy from kube.cri.programs.rule_syntax import parse_host_images
 lazy from kube.cri.runtimes import RuntimeChoice
 lazy from kube.dns.service import dns_service_ip
+lazy from kube.snapshots import files
+lazy from kube.snapshots.contents import SnapshotContents
+lazy from kube.snapshots.snapshot import SnapshotError
 
 if TYPE_CHECKING:
     from kube.actors.node.container_node import ContainerNodeFactory
@@ -92,6 +97,7 @@ class ClusterNodes:
         transport: TransportFactory,
         store: Store,
         renewals: SkippedRenewals,
+        simulates_programs: bool = False,
     ) -> None:
         """``configs`` describes the initial nodes. ``nodes`` is the dict that ``Cluster.nodes`` exposes."""
         self.configs = configs
@@ -116,8 +122,7 @@ class ClusterNodes:
         self._rng = choose_failure_rng(rng, config.script)
         self._records = ProgramRecords(config.image_rules, are_required=config.require_programs)
         self._rules_lock = asyncio.Lock()
-        # A snapshot's copy may simulate any pod, because the original still does the work.
-        obeys_records = config.may_have_existing_data and config.snapshot is None
+        obeys_records = config.may_have_existing_data and not simulates_programs
         self.shared = assemble_nodes(
             system,
             rng,
@@ -211,7 +216,10 @@ class ClusterNodes:
             return
         stored = await self._list_with_retry(RuntimeClass)
         predates_records = config.has_lasting_store and not (await self._store.range(_RECORDED_KEY)).kvs
-        inferred = self._records.infer_from_pods(await self._list_with_retry(Pod) if predates_records else ())
+        # A snapshot of an earlier release may lack the records too. A dump has no time, and describes another cluster.
+        is_copy = config.snapshot_contents is not None and bool(config.snapshot_contents.time)
+        pods = await self._list_with_retry(Pod) if predates_records or is_copy else ()
+        inferred = self._records.infer_from_pods(pods)
         foreign = self._records.select_foreign(stored) | inferred
         if foreign and self.shared.program_records is not None:
             get_logger(USER).warning(
@@ -328,18 +336,24 @@ class ClusterNodes:
         is_automatic = self._config.has_automatic_runtime and not config.runtime
         if self._config.fit_machine and (is_automatic or runtime == RUNTIMES[0]):
             config = self._fit_to_machine(config)
-        if runtime != RUNTIMES[0] and runtime not in self._choices:
-            self._choices[runtime] = await self._choose_runtime(runtime, is_automatic=is_automatic)
+        if runtime != RUNTIMES[0]:
+            await self._ensure_runtime_choice(runtime, is_automatic=is_automatic)
         if runtime == RUNTIMES[0] or self._choices[runtime].name == RUNTIMES[0]:
             return shared.create_node(config)
         factory = self._ensure_container_node_factory()  # only Linux can import it, so the choice comes first
         factory.choices |= self._choices
         return await factory.create_node(config, shared, runtime, self._system, is_automatic=is_automatic)
 
-    async def _choose_runtime(self, name: str, *, is_automatic: bool) -> RuntimeChoice:
+    async def _ensure_runtime_choice(self, name: str, *, is_automatic: bool) -> None:
+        if name in self._choices:
+            return
+        config = self._config
         if is_automatic:
-            return await runtimes.choose_runtime_for_rules(self._config.image_rules, self._config.nodes_dir)
-        return await runtimes.choose_runtime(name, self._config.nodes_dir)
+            self._choices[name] = await runtimes.choose_runtime_for_rules(
+                config.image_rules, config.nodes_dir
+            )
+        else:
+            self._choices[name] = await runtimes.choose_runtime(name, config.nodes_dir)
 
     def _fit_to_machine(self, config: KubeletConfig) -> KubeletConfig:
         return replace(config, capacity={**divide_machine(len(self.configs) or 1), **config.capacity})
@@ -404,18 +418,58 @@ class ClusterNodes:
         ]
         return running, list(filter(None, map(self.get_killed_node_config, self._killed)))
 
-    async def restore_from_snapshot(self, killed: Iterable[KubeletConfig]) -> None:
-        """Prepares the nodes after a snapshot is restored."""
-        self._killed |= {config.node_name: self.shared.create_node(config) for config in killed}
+    async def restore_from_snapshot(self, original: SnapshotContents) -> set[str]:
+        """Prepares the nodes of a copy, and returns the UIDs of the pods whose containers must start again."""
+        self._killed |= {config.node_name: self.shared.create_node(config) for config in original.killed}
+        if original.files:
+            await self._restore_volumes(original)
         if self._config.script is not None and self._config.script.failures:
             # Simulated failures select nodes by label, and the kubelet's configuration may lack some labels.
             self._labels = {
                 node.metadata.name: node.metadata.labels for node in await self._list_with_retry(Node)
             }
-        # Each kubelet will start with the containers of these pods already running.
+        records = self.shared.program_records
+        foreign = {} if records is None else records.select_foreign(await self._list_with_retry(RuntimeClass))
+
+        def needs_program(image: str) -> bool:
+            is_recorded = any(matches_any_spelling(each, image) for each in foreign.values())
+            return is_recorded or has_rule(self._config.image_rules, image)
+
+        lost = set()
         for pod in await self._list_with_retry(Pod):
-            if pod.spec.node_name not in ("", *self._killed) and not is_mirror_pod(pod):
+            if pod.spec.node_name in ("", *self._killed) or is_mirror_pod(pod):
+                continue
+            if self._config.has_automatic_runtime or any(
+                needs_program(each.image) for each in all_containers(pod.spec)
+            ):
+                lost.add(pod.metadata.uid)
+            else:  # its kubelet will start with its containers already running
                 self.shared.resumed.setdefault(pod.spec.node_name, []).append(pod)
+        return lost
+
+    async def _restore_volumes(self, original: SnapshotContents) -> None:
+        """Raises SnapshotError."""
+        has_containers = self._config.has_automatic_runtime
+        if has_containers:
+            await self._ensure_runtime_choice(self._config.default_runtime, is_automatic=True)
+            folder = self._ensure_container_node_factory().ensure_volumes_folder()
+        else:
+            folder = self.programs.open_volumes().folder
+        other_owners = has_containers and original.has_other_owners
+        try:
+            await run_in_thread(
+                partial(files.write_volumes, folder, original.files, other_owners=other_owners)
+            )
+        except (OSError, ValueError) as error:
+            raise SnapshotError(f"the snapshot's volumes can't be restored: {error}") from None
+
+    def find_volumes_folder(self) -> Path | None:
+        """Returns the directory that has the files of PersistentVolumes, if any pod may have written some."""
+        if (nodes_dir := self._config.nodes_dir) is not None:
+            return nodes_dir / VOLUMES_DIR_NAME
+        if self._programs is not None and self._programs.volumes is not None:
+            return self._programs.volumes.folder
+        return None if self._containers is None else self._containers.ensure_volumes_folder()
 
     async def _list_with_retry[T: HasMetadata](self, kind: type[T]) -> Iterable[T]:
         return await list_with_retry(TypedClient(self._loopback.admin_transport(KUBELET)), kind)

@@ -93,6 +93,7 @@ class OciContainerManager:
             if record is None or record.sandbox_id not in self._sandboxes:
                 await self._delete_container(container_id, self._engines[""])
                 continue
+            self._relocate_log(record)
             container = self._add_container(record)
             # Records from older releases contain the process spec. Saving the record again removes it.
             if record.process:
@@ -106,6 +107,13 @@ class OciContainerManager:
             ):
                 await container.kill()
                 container.mark_exited(_UNKNOWN_EXIT, "Unknown")
+
+    def _relocate_log(self, record: ContainerRecord) -> None:
+        """The data directory may have been restored at another path. A log is in logs/POD/CONTAINER of its node."""
+        if record.status.log_path:
+            here = self.folder.parents[1].joinpath(*Path(record.status.log_path).parts[-4:])
+            if here.exists():
+                record.status = replace(record.status, log_path=str(here))
 
     def _add_container(self, record: ContainerRecord) -> Container:
         folder = self.folder / record.status.id

@@ -18,6 +18,8 @@ from kube.store.raft.messages import ConfState, RaftSnapshot
 from kube.store.wal.directory import restore_store
 
 LAST_REVISION: Final = (1 << 63) - 1
+_FALLBACK_BUMP: Final = 1_000_000_000
+"""For a clock that is behind the backup."""
 PRUNE_BATCH_SIZE: Final = 1_000_000
 
 
@@ -45,6 +47,15 @@ def restored_cluster_id(digest: bytes, fresh: int) -> int:
     # Mix in the backup's digest, so that only members restored from the same backup can join.
     found = hashlib.sha256(fresh.to_bytes(8, "big") + digest).digest()
     return int.from_bytes(found[:8], "big") or 1
+
+
+def choose_restored_revision(saved: int, now: float) -> int:
+    """Returns a revision that no client has seen, not even of an earlier restore of the same backup.
+
+    It is the time in microseconds, because no store makes a million writes in a second.
+    """
+    by_time = int(now * 1_000_000)
+    return by_time if by_time > saved else saved + _FALLBACK_BUMP
 
 
 def bump_revision(backup: Backup, amount: int) -> Backup:

@@ -116,8 +116,9 @@ class HostProgramVolumeManager(VolumeManager):
             self.substituted.setdefault(pod.metadata.uid, set()).add(volume.metadata.name)
         volumes = self._open_volumes()
         volumes.folder = self._directories.ensure_volumes_dir()  # a temporary one may have been replaced
-        path, warning = await open_volume_directory(self._client, volumes, claim, volume, pod.metadata.name)
-        return MountSource(path, warning=warning)
+        return MountSource(
+            await open_volume_directory(self._client, volumes, claim, volume, pod.metadata.name)
+        )
 
     async def _prepare_sub_path(self, source: MountSource, part: str, place: Path) -> Path:
         assert source.path is not None

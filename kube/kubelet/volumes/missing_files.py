@@ -20,28 +20,20 @@ async def open_volume_directory(
     claim: PersistentVolumeClaim,
     volume: PersistentVolume,
     pod_name: str,
-) -> tuple[Path, str]:
-    """Returns the directory, and a warning if it is empty although the volume has had files.
-
-    Raises ValueError instead if the pod should wait for them, or OSError.
-    """
+) -> Path:
+    """Raises ValueError if the volume has had files that are not here, so that the pod waits. Raises OSError."""
     path = volumes.folder / program_directory_name(volume)
     here = f"{gethostname()}:{path}" if volumes.is_lasting else TEMPORARY
     recorded = get_files_location(claim)
-    warning = ""
     if recorded and not path.exists():
-        # A volume that is tied to no node has separate files in each process.
-        belongs_here = volume.spec.node_affinity is not None or recorded == here
-        if volumes.is_lasting and recorded != TEMPORARY and belongs_here:
-            raise ValueError(
-                describe_missing_files(claim, pod_name, f"on {gethostname()}, move them to {path}")
-            )
-        remedy = f"copy them to {here}" if volumes.is_lasting else "start with a data directory that has them"
-        warning = _describe_empty_start(claim, remedy)
+        remedy = f"on {gethostname()}, move them to {path}"
+        if not volumes.is_lasting:
+            remedy = "start with a data directory or a snapshot that has them"
+        raise ValueError(describe_missing_files(claim, pod_name, remedy))
     await volumes.use_directory(path.name)
-    if not recorded or (volumes.is_lasting and recorded != here):
+    if recorded != here:
         await record_files_location(client, claim, here)
-    return path, warning
+    return path
 
 
 async def check_host_directory(

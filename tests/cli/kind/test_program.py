@@ -61,6 +61,28 @@ def test_a_cluster_is_created_used_and_deleted(shell: Shell) -> None:
 
 
 @pytest.mark.long
+def test_a_stopped_or_killed_cluster_starts_again_with_its_data(shell: Shell) -> None:
+    async def use(call):
+        async with Client.from_kubeconfig(shell.kubeconfig) as client:
+            return await call(client)
+
+    shell.install("--runtime simulated")
+    shell.run("kind create cluster")
+    asyncio.run(use(lambda client: client.apply("{apiVersion: v1, kind: Secret, metadata: {name: kept}}")))
+    shell.run("kube down kind-kind")
+    assert shell.run("kind get clusters").stdout == "kind\n"
+    assert "kind start cluster" in shell.run("kind create cluster", code=1).stderr
+    shell.run("kind start cluster")
+    (facts,) = json.loads(shell.run("kube list -o json").stdout)
+    shell.run(f"kill -KILL {facts['pid']}; kube down kind-kind; kind start cluster")
+    assert asyncio.run(use(lambda client: client.get("secret/kept")))
+    shell.run("kube down kind-kind; kind delete cluster")
+    assert not list(shell.home.rglob("store.json"))
+    shell.run("kind create cluster")
+    assert asyncio.run(use(lambda client: client.get("secret/kept", missing_ok=True))) is None
+
+
+@pytest.mark.long
 def test_a_failed_start_leaves_no_cluster(shell: Shell) -> None:
     shell.install("--runtime simulated")
     with socket.create_server(("127.0.0.1", 0)) as busy:

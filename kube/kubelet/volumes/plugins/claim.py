@@ -86,8 +86,8 @@ async def resolve_pvc(
         if name and (former := provisioned.find_legacy_directory(name)) is not None:
             # Pods can write to a directory from an older release only if fsGroup is applied.
             return ResolvedVolume(former, read_only, is_managed=True)
-        directory, warning = await open_volume_directory(client, provisioned, claim, volume, pod_name)
-        return ResolvedVolume(directory, read_only, warning=warning)
+        directory = await open_volume_directory(client, provisioned, claim, volume, pod_name)
+        return ResolvedVolume(directory, read_only)
     source = spec.host_path or spec.local
     if source is None:
         raise unsupported_volume_error(spec)
