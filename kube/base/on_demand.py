@@ -3,7 +3,7 @@
 Use ``lazy import`` only for what annotations alone need, or what is in the following list. A default cluster
 starts without these:
 
-- the libraries aiohttp, gRPC, protobuf, dnspython, rich, structlog and PyYAML, and ``kube.cel``
+- the libraries aiohttp, gRPC, protobuf, dnspython, rich, structlog, watchfiles and PyYAML, and ``kube.cel``
 - the scheduler and NumPy, for a cluster that has no scheduler
 - opt-in features: data directory, configuration files, audit, tracing, programs, feature gates, test bench
 - real nodes and their network

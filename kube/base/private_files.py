@@ -94,3 +94,12 @@ def write_owner_only_file(path: Path, data: bytes) -> None:
     except BaseException:
         Path(temporary).unlink(missing_ok=True)
         raise
+
+
+def make_redirected_output_private() -> None:
+    """Call this before printing credentials. For ``> FILE``, the shell creates a file that others can read."""
+    with suppress(OSError):  # the output may be no file of the system, or that of another user
+        descriptor = sys.stdout.fileno()
+        mode = os.fstat(descriptor).st_mode
+        if stat.S_ISREG(mode):
+            os.fchmod(descriptor, stat.S_IMODE(mode) & stat.S_IRWXU)

@@ -16,7 +16,7 @@ from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import Status
 from kube.apimachinery.names import check_path_segment_name
-from kube.base.private_files import write_owner_only_file
+from kube.base.private_files import make_redirected_output_private, write_owner_only_file
 from kube.base.shell import format_export
 from kube.cli.blocking_client import ShortCommandClient
 from kube.cli.errors import CommandError, error_with_path
@@ -69,6 +69,7 @@ def env(name: str | None, kubeconfig: Path | None, role: str, shell: str | None,
         raise error_with_path(path, error) from None
     except ApiError as error:
         raise CommandError(error.message) from None
+    make_redirected_output_private()
     if output == "json":
         click.echo(json.dumps(variables))
     else:

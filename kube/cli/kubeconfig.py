@@ -5,6 +5,7 @@ from pathlib import Path
 import click
 
 from kube.base import text
+from kube.base.private_files import make_redirected_output_private
 from kube.cli.errors import CommandError
 from kube.cli.target import find_kube_up_kubeconfig, name_option
 from kube.client import errors
@@ -34,6 +35,7 @@ def kubeconfig(name: str | None, source: Path | None, merge: bool, into: Path) -
     try:
         config = files.load(source)
         if not merge:
+            make_redirected_output_private()
             click.echo(text.decode_and_normalize_text(source.read_bytes()), nl=False)
             return
         files.merge_into_kubeconfig_file(into.expanduser(), config)

@@ -18,8 +18,10 @@ from kube.actors.node.machine import KubeletNode
 from kube.actors.runtime.system import ActorSystem
 from kube.apiserver.server import ListenError
 from kube.client.interface import Transport
+from kube.client.typed import TypedClient
 from kube.cluster.config import RUNTIMES, ClusterConfig
 from kube.cluster.nodes.in_process import ClusterNodes
+from kube.cluster.service_ports import ServicePublisher, split_published_ports
 from kube.cri.interface import RuntimeUnavailableError
 
 _COMPONENT: Final = "service-controller"
@@ -36,6 +38,7 @@ class HostPortPublisher:
         system: ActorSystem,
         machines: ClusterNodes,
         nodes: Mapping[str, KubeletNode],
+        reader: TypedClient,
     ) -> None:
         self._config = config
         self._system = system
@@ -44,16 +47,18 @@ class HostPortPublisher:
         self._nodes = machines.programs.real_nodes
         self._has_real_nodes = config.runtimes() != {RUNTIMES[0]} and bool(self._nodes.running_node_ips())
         self._ports = LoopbackPorts("127.0.0.1", self._nodes, system.clock)
+        self._services = ServicePublisher(reader, machines.programs.resolve_address)
 
     async def publish_ports(self) -> dict[str, int]:
         """Opens the host ports and returns the value for ``Cluster.published``. Raises ListenError or
         RuntimeUnavailableError.
         """
-        if self._config.publish and not self._has_real_nodes and not self._config.programs:
+        services, of_nodes = split_published_ports(self._config.publish)
+        if of_nodes and not self._has_real_nodes and not self._config.programs:
             why = self._machines.runtime[1] or "give one node a runtime such as oci"
             raise RuntimeUnavailableError(f"cannot publish ports, because no node has real containers: {why}")
-        published = {}
-        for (protocol, number, node), of_host in parse_published_node_ports(self._config.publish).items():
+        published = {each.text: await self._services.publish(each) for each in services}
+        for (protocol, number, node), of_host in parse_published_node_ports(of_nodes).items():
             ip = self._by_name[node].config.node_ip if node else ""
             if node and ip not in self._nodes.running_node_ips():
                 raise RuntimeUnavailableError(
@@ -95,4 +100,5 @@ class HostPortPublisher:
             self._system.components.spawn(lambda: make(transport), name=NAME)
 
     async def aclose(self) -> None:
+        await self._services.aclose()
         await self._ports.aclose()

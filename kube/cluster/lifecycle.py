@@ -8,7 +8,7 @@ cleanup as soon as it exists, so a start that fails or is cancelled at any point
 from collections.abc import Callable
 from contextlib import nullcontext
 from functools import partial
-from typing import Final, cast
+from typing import Any, Final, cast
 
 from kube.actors.node.machine import KubeletNode
 from kube.actors.runtime.system import ActorSystem
@@ -294,7 +294,7 @@ class ClusterLifecycle:
             starting = {each.node_name for each in (*machines.configs, *autoscaled)}
             await run.membership.clean_up_earlier_runs(machines, starting)
         if run.has_earlier_data and config.has_lasting_store and config.manifests is not None:
-            self._manifest_update = await self._create_manifest_update(run)
+            self._manifest_update = await self._create_manifest_update(run, config.manifests)
             with steps.pause_timeout():
                 await self._manifest_update.apply_before_pods_start()
         machines.launch_autoscaled_nodes(autoscaled)
@@ -322,7 +322,7 @@ class ClusterLifecycle:
         await wait_until_usable(self.steps, self.system, self._api.reader, controllers, started)
 
     async def _open_host_ports(self, run: RunningCluster) -> None:
-        access = HostPortPublisher(self._config, self.system, run.machines, self._nodes)
+        access = HostPortPublisher(self._config, self.system, run.machines, self._nodes, self._api.reader)
         self.cleanup.resources.callback(self._published.clear)
         self.cleanup.resources.push_async_callback(access.aclose)
         self._published.update(await access.publish_ports())
@@ -331,20 +331,25 @@ class ClusterLifecycle:
             access.start_load_balancers(transport, run.membership.registration.candidacy)
 
     async def apply_manifests(self, run: RunningCluster) -> None:
-        if not self._config.has_lasting_store:
+        if not (self._config.has_lasting_store or self._extensions.watches_manifests):
             await manifests.apply_to_new_store(self._api.client, self._config.manifests)
             return
-        update = self._manifest_update or await self._create_manifest_update(run)
+        update = self._manifest_update or await self._create_manifest_update(run, self._config.manifests)
         await update.finish(self.steps)
 
-    async def _create_manifest_update(self, run: RunningCluster) -> manifests.ManifestUpdate:
+    async def apply_changed_manifests(self, run: RunningCluster, source: Any) -> list[str]:
+        """Does what a restart with these manifests would, and returns the names of the applied objects."""
+        update = await self._create_manifest_update(run, source)
+        names = await update.describe_changes()
+        await update.finish(self.steps)
+        return names
+
+    async def _create_manifest_update(self, run: RunningCluster, source: Any) -> manifests.ManifestUpdate:
         record, client = manifests.ManifestRecord(run.store), self._api.client
         if (registry := run.membership.registry) is not None:
             is_replica = self.store.directory is not None or not await registry.is_alone()
             record = manifests.ManifestRecord(run.store, registry.own.place, is_replica)
-        items = await manifests.read_lasting_manifests(
-            self._config.manifests, client, record, self._api.expose
-        )
+        items = await manifests.read_lasting_manifests(source, client, record, self._api.expose)
         return manifests.ManifestUpdate(client, record, items, kubectl=self._extensions.kubectl)
 
     async def stop(self) -> None:

@@ -109,6 +109,9 @@ class ManifestUpdate:
         self._webhook_error: ApiError | None = None
         self._is_applied = False
 
+    async def describe_changes(self) -> list[str]:
+        return [describe_item(each) for each in await _find_changed(self._record, self._items)]
+
     async def apply_before_pods_start(self) -> None:
         """Leaves the objects that need a controller or a pod's webhook to ``finish``."""
         if any(map(is_process, await _find_changed(self._record, self._items))):

@@ -34,6 +34,8 @@ class ClusterExtensions(Struct, frozen=True, kw_only=True):
     """Runs from the beginning of the stop, and is cancelled at its end."""
     simulates_programs: bool = False
     """Whether the pods of a snapshot are simulated even if they ran programs in the original."""
+    watches_manifests: bool = False
+    """Whether manifests are applied again later, which needs their record even in a cluster in memory."""
     kubectl: str = ""
     """The command line by which the user's kubectl reaches this cluster, for messages."""
 

@@ -21,6 +21,7 @@ from click.shell_completion import get_completion_class
 
 from kube.apimachinery.config_files import ConfigFileError
 from kube.apimachinery.time import TimeError, duration_nanoseconds
+from kube.base.private_files import make_redirected_output_private
 from kube.base.version import VERSION, get_go_architecture
 from kube.cli.clusters import down
 from kube.cli.errors import CommandError
@@ -296,6 +297,7 @@ def get_nodes(name: str, all_clusters: bool) -> None:
 @_make_cluster_name_option()
 def get_kubeconfig(name: str) -> None:
     """Prints the cluster's kubeconfig."""
+    make_redirected_output_private()
     click.echo(Path(_find_cluster(name)["kubeconfig"]).read_bytes())
 
 

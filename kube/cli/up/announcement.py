@@ -28,8 +28,9 @@ def print_ready_message(facts: Facts, path: Path, *, as_json: bool, detached: bo
         runtime, reason = facts["runtime"], facts["runtimeReason"]
         if detached or reason or runtime != "simulated":
             click.echo(f"Containers: {runtime}{f' ({reason})' if reason else ''}")
-        for of_nodes, port in facts.get("published", {}).items():
-            click.echo(f"Port: 127.0.0.1:{port} leads to {of_nodes} of the nodes")
+        for target, port in facts.get("published", {}).items():
+            owner = "" if target.startswith(("service/", "svc/")) else " of the nodes"
+            click.echo(f"Port: 127.0.0.1:{port} leads to {target}{owner}")
         for service, address in facts.get("services", {}).items():
             click.echo(f"Service {service} is at {address}")
         if images := facts.get("imagesWithoutRule"):

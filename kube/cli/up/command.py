@@ -49,6 +49,7 @@ lazy from kube.cli.flags.key_pair import check_browser_certificate, load_key_pai
 lazy from kube.cli.up.detached import redirect_output_to_log, start_detached
 lazy from kube.cli.up.process import run_cluster_until_stopped
 lazy from kube.cli.up.sources import read_manifests
+lazy from kube.cli.up.watch import WatchedFlags
 lazy from kube.etcd.client.config import EtcdURLError, parse_url
 lazy from kube.kubelet.simulated.cluster_script import ClusterScript
 lazy from kube.snapshots.snapshot import Snapshot, SnapshotError
@@ -58,7 +59,7 @@ REPLICAS: Final = (1, 3, 5)
 _DEFAULT_REPLICAS: Final = 3
 GROUPS: Final = {
     "Common options": ("--filename", "--programs", "--nodes", "--port", "--name", "--detach", "--merge", "--kubeconfig", "--data-dir", "--dashboard"),
-    "Running an application": ("--recursive", "--program*", "--require-programs", "--fit-machine", "--print-logs", "--host-image"),
+    "Running an application": ("--recursive", "--watch", "--program*", "--require-programs", "--fit-machine", "--print-logs", "--host-image"),
     "Nodes and pods": ("--runtime", "--simulation", "--assume-success", "--dns-upstream"),
     "Reaching pods from this machine": ("--publish", "--load-balancers"),
     "Control plane": ("--host", "--controllers", "--test-bench", "--scheduler-config", "--kubernetes-version", "--feature-gates", "--runtime-config", "--*-admission-plugins", "--service-cluster-ip-range"),
@@ -164,10 +165,10 @@ GROUPS: Final = {
 @click.option(
     "--publish",
     multiple=True,
-    metavar="PORT:NODE_PORT",
-    help="Forward PORT on 127.0.0.1 to NODE_PORT, as in 8080:30080 or 5353:30053/udp. To reach only one "
-    "node, write 8080:node-1:80. PORT 0 picks a free port. Without real nodes, NODE_PORT must be the "
-    "nodePort of a Service whose pods run a --program. Can be repeated.",
+    metavar="PORT:TARGET",
+    help="Forward PORT on 127.0.0.1 to a Service, as in 8000:service/web or 8000:service/web.NAMESPACE:80, or to a "
+    "port of the nodes, as in 8080:30080 or 5353:30053/udp. To reach only one node, write 8080:node-1:80. "
+    "PORT 0 picks a free port. Can be repeated.",
 )
 @click.option(
     "--load-balancers",
@@ -185,6 +186,12 @@ GROUPS: Final = {
     "addresses. Use - for standard input. Can be repeated.",
 )
 @click.option("--recursive", "-R", is_flag=True, help="Also apply the subdirectories of --filename.")
+@click.option(
+    "--watch",
+    is_flag=True,
+    help="Apply --filename and --programs again when you save them, and restart the pods whose program's sources "
+    "have changed.",
+)
 @add_image_rule_options
 @require_programs_option
 @click.option(
@@ -283,6 +290,7 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     dns_upstreams: tuple[str, ...],
     files: tuple[str, ...],
     recursive: bool,
+    watch: bool,
     programs: tuple[str, ...],
     programs_file: Path | None,
     simulation_file: Path | None,
@@ -294,6 +302,10 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     **others: Any,
 ) -> None:
     """Run a cluster in the foreground. Ctrl-C stops it."""
+    if watch and not (files or programs or programs_file or others["host_images"]):
+        raise click.UsageError("--watch needs --filename, --programs or --program")
+    if watch and "-" in files:
+        raise click.UsageError("--watch can't read standard input again: save it in a file")
     if detach:
         start_detached(path, as_json=output == "json", reads_stdin="-" in files)
         return
@@ -380,9 +392,20 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
         stream = BackgroundStderr()
         click.get_current_context().call_on_close(stream.close)
     logging.configure(stream, log_level.upper())
+    watched = None
+    if watch:
+        watched = WatchedFlags(
+            files=files, recursive=recursive, programs=programs, programs_file=programs_file
+        )
     run(
         run_cluster_until_stopped(
-            settings, path, cluster, merge=merge, as_json=output == "json", dashboard=dashboard
+            settings,
+            path,
+            cluster,
+            merge=merge,
+            as_json=output == "json",
+            dashboard=dashboard,
+            watched=watched,
         )
     )
 

@@ -25,8 +25,10 @@ def format_kubectl(kubeconfig: Path) -> str:
     return join(["kubectl", "--kubeconfig", str(kubeconfig.expanduser().absolute())])
 
 
-def build_foreground_settings(kubectl: str) -> dict[str, Any]:
-    extensions = ClusterExtensions(kubectl=kubectl, while_stopping=_report_stopping_pods)
+def build_foreground_settings(kubectl: str, *, watches: bool = False) -> dict[str, Any]:
+    extensions = ClusterExtensions(
+        kubectl=kubectl, while_stopping=_report_stopping_pods, watches_manifests=watches
+    )
     return {"shutdown_grace_period": _UNLIMITED_SECONDS, "extensions": extensions}
 
 

@@ -33,7 +33,7 @@ from kube.etcd.client.config import EtcdURLError
 from kube.sdk.rendering import RenderError
 from kube.store.errors import StoreError
 from kube.store.wal.disk import DataDirectoryError
-lazy from kube.cli.up import application, problems
+lazy from kube.cli.up import application, problems, watch
 lazy from kube.cli.up.live import show_status_line
 lazy from kube.cluster.manifest_changes import describe_rejection
 lazy from kube.dashboard.server import Dashboard
@@ -50,13 +50,14 @@ async def run_cluster_until_stopped(
     merge: bool,
     as_json: bool,
     dashboard: bool = False,
+    watched: watch.WatchedFlags | None = None,
 ) -> None:
     """Runs ``Cluster(**settings)`` and writes its kubeconfig to ``path``. Raises CommandError."""
     stopped = asyncio.Event()
     install_stop_handlers(stopped.set)
     mark_secret(path)  # pods may start before it is written
     kubectl = format_kubectl(path)
-    running, page = await _start_cluster(settings, stopped, kubectl), None
+    running, page = await _start_cluster(settings, stopped, kubectl, watches=watched is not None), None
     if running is None:
         return
     listing = ExitStack()  # kube down must find a cluster that is still stopping
@@ -71,6 +72,8 @@ async def run_cluster_until_stopped(
             reporter = problems.StartProblems(running.client, items, kubectl)
             await reporter.report_first()
             beside.append(partial(reporter.report_until_ready))
+        if watched is not None:
+            beside.append(partial(watch.SourceWatcher(running, watched).run))
         if dashboard:
             page = await _start_dashboard(running)
             facts["dashboard"] = page.link
@@ -78,7 +81,12 @@ async def run_cluster_until_stopped(
         gc.freeze()
         gc.set_threshold(*GC_THRESHOLDS)
         gc.enable()
-        if _is_terminal_foreground_process() and not as_json and not running.config.print_logs:
+        if (
+            _is_terminal_foreground_process()
+            and not as_json
+            and not running.config.print_logs
+            and watched is None
+        ):
             beside.append(partial(show_status_line, running))
         published = dict(facts)
         if sys.platform != "win32" and page is None and cluster.is_name_reserved:
@@ -99,7 +107,7 @@ async def run_cluster_until_stopped(
 
 
 async def _start_cluster(
-    settings: dict[str, Any], stopped: asyncio.Event, kubectl: str = "kubectl"
+    settings: dict[str, Any], stopped: asyncio.Event, kubectl: str = "kubectl", *, watches: bool = False
 ) -> Cluster | None:
     """Start the cluster, and return it, or None if the user interrupts the start. Raises CommandError.
 
@@ -108,7 +116,7 @@ async def _start_cluster(
     host, port = settings["listen"]
     try:
         address: dict[str, Any] = {"listen": (host, DEFAULT_PORT if port is None else port)}
-        running = Cluster(**settings | address | build_foreground_settings(kubectl))
+        running = Cluster(**settings | address | build_foreground_settings(kubectl, watches=watches))
     except ValueError as error:
         raise CommandError(str(error)) from None
     try:
@@ -116,7 +124,7 @@ async def _start_cluster(
     except ListenError as error:
         is_in_use = getattr(error.__cause__, "errno", None) == errno.EADDRINUSE
         if port is None and error.port == DEFAULT_PORT and is_in_use:
-            return await _start_cluster({**settings, "listen": (host, 0)}, stopped, kubectl)
+            return await _start_cluster({**settings, "listen": (host, 0)}, stopped, kubectl, watches=watches)
         is_published = any(each.startswith(f"{error.port}:") for each in running.config.publish)
         flag = "--publish" if is_published else "--port (or --etcd-port)"
         raise CommandError(f"{error}; choose another port with {flag}, or 0 for a free one") from None

@@ -50,6 +50,8 @@ def test_a_cluster_is_created_used_and_deleted(shell: Shell) -> None:
     assert "is not loaded" in shell.run("kind load docker-image web -n shop").stderr
     assert 'unknown node: "x"' in shell.run("kind load docker-image web -n shop --nodes x", code=1).stderr
     shell.run("kind get kubeconfig -n shop >printed; kind -q export kubeconfig -n shop --kubeconfig exported")
+    shell.run("umask 022; kube kubeconfig --name kind-shop >other; kind get kubeconfig -n shop >third")
+    assert [(shell.home / each).stat().st_mode & 0o777 for each in ("other", "third")] == [0o600, 0o600]
     assert kubeconfig.load(shell.home / "printed").users == kubeconfig.load(shell.home / "exported").users
 
     said = shell.run("kind delete clusters shop real").stderr
