@@ -1,4 +1,8 @@
-"""A FastAPI application that runs Jobs and autoscaled workers in an embedded cluster. Start it with: uvicorn gateway:app"""
+"""A FastAPI application that runs Jobs and autoscaled workers in an embedded cluster.
+
+Start it with: uvicorn gateway:app --timeout-graceful-shutdown 5
+Without that limit, an open stream keeps uvicorn from stopping.
+"""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -15,9 +15,9 @@ PACKAGE: Final = Path(__file__).parents[1]
 TEMPLATES: Final = {
     "operator": ("controller", ("pytest", "mypy"), "pytest"),
     "services": ("services", ("pytest",), "pytest"),
-    "jobs": ("jobs", ("pytest",), "pytest"),
+    "jobs": ("jobs", ("fastapi", "pytest"), "uvicorn service:app"),
     "web": ("web", ("fastapi", "uvicorn"), "uvicorn app:app"),
-    "workers": ("workers", ("fastapi",), "uvicorn gateway:app"),
+    "workers": ("workers", ("fastapi",), "uvicorn gateway:app --timeout-graceful-shutdown 5"),
     "what-if": ("what-if", (), "kube simulate today.yaml autoscaled.yaml"),
     "benchmark": ("benchmark", (), "kube bench run workload.yaml"),
 }
@@ -33,7 +33,7 @@ def init(template: str, directory: Path) -> None:
     \b
     operator   a custom resource class, its controller, tests and manifests
     services   a front end, an API and a database whose pods are coroutines
-    jobs       an aiohttp service whose Jobs are coroutines, and survive a crash
+    jobs       a FastAPI service whose Jobs outlive releases, stops and crashes
     web        a FastAPI application with a cluster inside
     workers    a FastAPI application that runs Jobs and autoscaled workers
     what-if    scenarios for kube simulate, with a dump of a cluster

@@ -106,6 +106,24 @@ async def test_the_browser_gets_a_streaming_list_and_resumes(cluster, tmp_path):
     assert seen == ["ADDED red", "ADDED blue", "DELETED red"]
 
 
+async def test_the_examples_report_a_rejected_token(cluster, tmp_path):
+    if programs() is None or shutil.which("curl") is None:
+        missing("chromium", "Chromium, chromedriver or curl is not installed")
+    (first, _), (define, _), *_ = commands(next(block for block in BLOCKS if block.language == "console"))
+    script = f"{first}\n{define}\nKUBE_TOKEN=wrong\napi '/api/v1/pods?watch=true' || echo failed"
+    assert re.search(r"Unauthorized.*failed", await bash(script, tmp_path), re.DOTALL)
+    token = json.loads(await bash("kube env --role view --output json", tmp_path))["KUBE_TOKEN"]
+    start = """
+        window.codes = [];
+        for (const token of arguments) watch(token, "/api/v1/secrets", ({object}) => codes.push(object.code));
+    """
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as profile:
+        async with chromium(Path(profile), "--ignore-certificate-errors") as browser:
+            await browser.open_api_server(cluster.url)
+            await browser.run(code("js", "function watch") + start, "wrong", token)
+            assert await browser.until("codes.length >= 2 && codes.sort()") == [401, 403]
+
+
 async def test_a_browser_holds_200_fetch_watches_with_a_certificate_that_it_trusts(tmp_path):
     if programs() is None:
         missing("chromium", "Chromium and chromedriver are not installed")

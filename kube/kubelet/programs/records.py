@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from hashlib import sha256
 from typing import Final
 
-from kube.api.types.core_v1 import Pod
+from kube.api.types.core_v1 import ContainerStatus, Pod
 from kube.api.types.node_v1 import RuntimeClass
 from kube.apimachinery.errors import ApiError, ignoring_errors, is_already_exists, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -40,7 +40,7 @@ class ProgramRecords:
         records = {}
         for pod in pods:
             statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
-            programs = {each.name for each in statuses if PROGRAM_ID_PREFIX in each.container_id}
+            programs = {each.name for each in statuses if _has_run_program(each)}
             for container in all_containers(pod.spec):
                 if container.name in programs and not has_rule(self._rules, container.image):
                     records[_name_record(container.image)] = container.image
@@ -84,6 +84,11 @@ class ProgramRecords:
             f"pass it with programs= or --program. To {'simulate' if is_simulated else 'pull'} the image instead, "
             f"run: kubectl delete runtimeclass {' '.join(names)}"
         )
+
+
+def _has_run_program(status: ContainerStatus) -> bool:
+    last = status.last_state.terminated
+    return PROGRAM_ID_PREFIX in (status.container_id or ("" if last is None else last.container_id))
 
 
 def _name_record(pattern: str) -> str:

@@ -81,10 +81,13 @@ async def test_only_a_real_node_starts_containers_while_the_records_are_unreadab
         await explain(client, "web", is_simulated=True)
 
 
-async def test_the_copy_of_a_snapshot_may_simulate_programs():
+async def test_the_copy_of_a_snapshot_simulates_programs_only_once_their_records_are_deleted():
     async with Cluster(listen=LISTEN, programs=PROGRAMS, require_programs=True) as cluster:
         snapshot = await cluster.snapshot()
     async with Cluster(snapshot=snapshot, manifests=build_pod()) as copy:
+        await wait_for_reason(copy.client, "MissingProgram")
+        await copy.client.delete_collection("runtimeclasses")
+        await copy.advance("10s")
         await copy.client.wait_for("pod/web")
 
 
