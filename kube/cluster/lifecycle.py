@@ -6,8 +6,9 @@ cleanup as soon as it exists, so a start that fails or is cancelled at any point
 """
 
 from collections.abc import Callable
+from contextlib import nullcontext
 from functools import partial
-from typing import Final, cast
+from typing import Any, Final, cast
 
 from kube.actors.node.machine import KubeletNode
 from kube.actors.runtime.system import ActorSystem
@@ -47,6 +48,7 @@ from kube.store.kv import Store
 lazy from kube.actors.embedded_store import EmbeddedStore
 lazy from kube.cluster import manifests
 lazy from kube.cluster.host_access import HostPortPublisher
+lazy from kube.cluster.service_range import claim_service_range
 lazy from kube.controllers.kwok.controller import SimulatedMachines
 lazy from kube.cri.programs import preflight
 lazy from kube.scheduler.config.load import SchedulerConfiguration
@@ -121,7 +123,8 @@ class ClusterLifecycle:
     async def start(self, build_routes: Callable[[Store], Routes | None]) -> RunningCluster:
         """Returns when pods can be created and bound. ``build_routes`` adds the test bench to the API."""
         if self._plan.checks_programs:
-            await run_in_thread(partial(preflight.check_rules, self._config.image_rules))
+            with self.steps.pause_timeout():
+                await run_in_thread(partial(preflight.check_rules, self._config.image_rules))
         store = host_store = await self._open_store()
         if self._plan.skips_renewals:
             host_store = cast("EmbeddedStore", store).open_handle(self.renewals)
@@ -145,14 +148,26 @@ class ClusterLifecycle:
         config, system = self._config, self.system
         self.cleanup.resources.push_async_callback(self.store.aclose)
         self.cleanup.actors.push_async_callback(self.store.stop_etcd_server)
-        store = await self.store.open(system, system.rng)
+        # Reading a data directory takes as long as its size and the disk require.
+        with self.steps.pause_timeout() if self._plan.store == "built-in" else nullcontext():
+            store = await self.store.open(
+                system, system.rng, raises_revision=self._may_meet_clients_of_original
+            )
         if (use_store := self._extensions.use_store) is not None:
             await self.cleanup.background.enter_async_context(use_store(store, self.clock.clock))
         if config.may_have_existing_data and config.seed is not None:
             # Mix the store's revision into the seed, or this run would generate names and UIDs that are
             # already in the store.
-            system.rng = system.rng.fork(f"revision {await store.current_revision()}")
+            original = config.snapshot_contents
+            revision = await store.current_revision() if original is None else original.revision
+            system.rng = system.rng.fork(f"revision {revision}")
         return store
+
+    @property
+    def _may_meet_clients_of_original(self) -> bool:
+        """A copy accepts the original's credentials, so a client that reconnects to the same port can't tell them apart."""
+        listen = self._config.listen
+        return listen is not None and bool(listen[1]) and self._extensions.use_store is None
 
     async def _open_session(self, store: Store) -> KeepAliveLeaseSession | None:
         if not self._config.is_store_shared:
@@ -170,6 +185,10 @@ class ClusterLifecycle:
         served = store if self._plan.store == "built-in" else cast("Store", FencedStore(store))
         if self._config.may_have_existing_data and (await store.range(_DEFAULT_NAMESPACE)).kvs:
             self.steps.has_data = True
+        if self._config.data_dir is not None and self._plan.store == "built-in":
+            await claim_service_range(
+                store, self._config.service_cluster_ip_range, has_data=self.steps.has_data
+            )
         self.steps.begin_startup_step("the API server was", state=self._api.startup_error)
         scheduler = self._scheduler if self._plan.has_scheduler else None
         self.cleanup.api.push_async_callback(self._api.aclose)
@@ -220,6 +239,7 @@ class ClusterLifecycle:
             transport=self._create_transport,
             store=store,
             renewals=self.renewals,
+            simulates_programs=self._extensions.simulates_programs,
         )
         cleanup.resources.push_async_callback(machines.aclose)
         cleanup.actors.push_async_callback(machines.shared.broadcaster.aclose)
@@ -259,20 +279,22 @@ class ClusterLifecycle:
 
     async def _take_over_earlier_run(self, run: RunningCluster) -> None:
         config, steps, machines = self._config, self.steps, run.machines
-        if config.snapshot_contents is not None:
-            await machines.restore_from_snapshot(config.snapshot_contents.killed)
         await machines.recover_program_files()
         autoscaled = await machines.find_autoscaled_nodes()
         # This step and the check of volumes read container IDs, which the cleanup below removes.
         steps.begin_startup_step("the record of the programs was")
         await steps.wait_until_done_or_blocked(machines.record_programs())
+        if config.snapshot_contents is not None:
+            with steps.pause_timeout():
+                lost = await machines.restore_from_snapshot(config.snapshot_contents)
+            await run.membership.mark_pods_lost(lost)
         if self._plan.store != "built-in":
             self.cleanup.membership.push_async_callback(run.membership.leave, machines)
         if run.has_earlier_data:
             starting = {each.node_name for each in (*machines.configs, *autoscaled)}
             await run.membership.clean_up_earlier_runs(machines, starting)
         if run.has_earlier_data and config.has_lasting_store and config.manifests is not None:
-            self._manifest_update = await self._create_manifest_update(run)
+            self._manifest_update = await self._create_manifest_update(run, config.manifests)
             with steps.pause_timeout():
                 await self._manifest_update.apply_before_pods_start()
         machines.launch_autoscaled_nodes(autoscaled)
@@ -291,7 +313,7 @@ class ClusterLifecycle:
         machines, controllers = run.machines, self._plan.controllers
         self.steps.begin_startup_step("the containers' runtimes were")
         machines.watch_for_takeovers()
-        await run.spawn_initial_nodes(allocates_cidrs="nodeipam" in controllers)
+        await run.spawn_initial_nodes(self.steps.report_progress, allocates_cidrs="nodeipam" in controllers)
         machines.report_process_limits()
         run.membership.watch_peers(machines, self.clock)
         if self._plan.has_host_ports:
@@ -300,7 +322,7 @@ class ClusterLifecycle:
         await wait_until_usable(self.steps, self.system, self._api.reader, controllers, started)
 
     async def _open_host_ports(self, run: RunningCluster) -> None:
-        access = HostPortPublisher(self._config, self.system, run.machines, self._nodes)
+        access = HostPortPublisher(self._config, self.system, run.machines, self._nodes, self._api.reader)
         self.cleanup.resources.callback(self._published.clear)
         self.cleanup.resources.push_async_callback(access.aclose)
         self._published.update(await access.publish_ports())
@@ -309,20 +331,25 @@ class ClusterLifecycle:
             access.start_load_balancers(transport, run.membership.registration.candidacy)
 
     async def apply_manifests(self, run: RunningCluster) -> None:
-        if not self._config.has_lasting_store:
+        if not (self._config.has_lasting_store or self._extensions.watches_manifests):
             await manifests.apply_to_new_store(self._api.client, self._config.manifests)
             return
-        update = self._manifest_update or await self._create_manifest_update(run)
+        update = self._manifest_update or await self._create_manifest_update(run, self._config.manifests)
         await update.finish(self.steps)
 
-    async def _create_manifest_update(self, run: RunningCluster) -> manifests.ManifestUpdate:
+    async def apply_changed_manifests(self, run: RunningCluster, source: Any) -> list[str]:
+        """Does what a restart with these manifests would, and returns the names of the applied objects."""
+        update = await self._create_manifest_update(run, source)
+        names = await update.describe_changes()
+        await update.finish(self.steps)
+        return names
+
+    async def _create_manifest_update(self, run: RunningCluster, source: Any) -> manifests.ManifestUpdate:
         record, client = manifests.ManifestRecord(run.store), self._api.client
         if (registry := run.membership.registry) is not None:
             is_replica = self.store.directory is not None or not await registry.is_alone()
             record = manifests.ManifestRecord(run.store, registry.own.place, is_replica)
-        items = await manifests.read_lasting_manifests(
-            self._config.manifests, client, record, self._api.expose
-        )
+        items = await manifests.read_lasting_manifests(source, client, record, self._api.expose)
         return manifests.ManifestUpdate(client, record, items, kubectl=self._extensions.kubectl)
 
     async def stop(self) -> None:

@@ -32,6 +32,10 @@ class ClusterExtensions(Struct, frozen=True, kw_only=True):
     """Entered before the API server starts, and left before anything stops."""
     while_stopping: Callable[[ProgramShutdown], Coroutine[Any, Any, None]] | None = None
     """Runs from the beginning of the stop, and is cancelled at its end."""
+    simulates_programs: bool = False
+    """Whether the pods of a snapshot are simulated even if they ran programs in the original."""
+    watches_manifests: bool = False
+    """Whether manifests are applied again later, which needs their record even in a cluster in memory."""
     kubectl: str = ""
     """The command line by which the user's kubectl reaches this cluster, for messages."""
 

@@ -112,8 +112,7 @@ class ContainerNodeFactory:
         self._network = network
         self._is_lasting = lasting
         self._programs = programs
-        rules = () if programs is None else programs.rules
-        self._host_images = (*(rule for rule in rules if rule.host_image), *host_images)
+        self._host_images = host_images
         self._proxy = proxy
         self._make_api = make_api
         self._machines: list[NodeRuntime] = []
@@ -201,12 +200,15 @@ class ContainerNodeFactory:
             number += 1
         return number
 
+    def ensure_volumes_folder(self) -> Path:
+        return self._folder.ensure_node_dir(VOLUMES_DIR_NAME)
+
     def _ensure_provisioned_volumes(
         self, router: NodeLinuxNamespaces, transport: Transport
     ) -> ProvisionedVolumes:
         if self._volumes is None:
             volumes = self._volumes = ProvisionedVolumes(
-                self._folder.ensure_node_dir(VOLUMES_DIR_NAME),
+                self.ensure_volumes_folder(),
                 router.remove_directories,
                 is_lasting=self._folder.kept is not None,
             )

@@ -50,6 +50,8 @@ def test_a_cluster_is_created_used_and_deleted(shell: Shell) -> None:
     assert "is not loaded" in shell.run("kind load docker-image web -n shop").stderr
     assert 'unknown node: "x"' in shell.run("kind load docker-image web -n shop --nodes x", code=1).stderr
     shell.run("kind get kubeconfig -n shop >printed; kind -q export kubeconfig -n shop --kubeconfig exported")
+    shell.run("umask 022; kube kubeconfig --name kind-shop >other; kind get kubeconfig -n shop >third")
+    assert [(shell.home / each).stat().st_mode & 0o777 for each in ("other", "third")] == [0o600, 0o600]
     assert kubeconfig.load(shell.home / "printed").users == kubeconfig.load(shell.home / "exported").users
 
     said = shell.run("kind delete clusters shop real").stderr
@@ -58,6 +60,28 @@ def test_a_cluster_is_created_used_and_deleted(shell: Shell) -> None:
     assert (left.clusters, left.users, left.contexts) == (other.clusters, other.users, other.contexts)
     assert shell.run("kind delete cluster -n shop -q").stderr == ""
     assert shell.run("kind get nodes -n shop").stdout == ""
+
+
+@pytest.mark.long
+def test_a_stopped_or_killed_cluster_starts_again_with_its_data(shell: Shell) -> None:
+    async def use(call):
+        async with Client.from_kubeconfig(shell.kubeconfig) as client:
+            return await call(client)
+
+    shell.install("--runtime simulated")
+    shell.run("kind create cluster")
+    asyncio.run(use(lambda client: client.apply("{apiVersion: v1, kind: Secret, metadata: {name: kept}}")))
+    shell.run("kube down kind-kind")
+    assert shell.run("kind get clusters").stdout == "kind\n"
+    assert "kind start cluster" in shell.run("kind create cluster", code=1).stderr
+    shell.run("kind start cluster")
+    (facts,) = json.loads(shell.run("kube list -o json").stdout)
+    shell.run(f"kill -KILL {facts['pid']}; kube down kind-kind; kind start cluster")
+    assert asyncio.run(use(lambda client: client.get("secret/kept")))
+    shell.run("kube down kind-kind; kind delete cluster")
+    assert not list(shell.home.rglob("store.json"))
+    shell.run("kind create cluster")
+    assert asyncio.run(use(lambda client: client.get("secret/kept", missing_ok=True))) is None
 
 
 @pytest.mark.long
