@@ -16,7 +16,7 @@ from kube.client.kubeconfig import kubeconfig
 from kube.cluster.cluster import Cluster
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.probes import Streams, run_network_probe
-from kube.cri.programs.processes.rewriting import is_safe_env_var
+from kube.cri.programs.code_variables import loads_code
 from kube.cri.programs.rules import IgnorableField, ImageRule
 from kube.kubelet.containers.prober import resolve_probe
 from kube.sdk.programs.program import PodProgram
@@ -104,7 +104,12 @@ class _OperatorPodProcess(SubprocessProgram):
         assert pod.launch is not None
         self._launch = pod.launch
         words = split_command(command) if isinstance(command, str) else [*map(str, command)]
-        variables = {name: value for name, value in pod.environment.items() if is_safe_env_var(name)}
+        # The paths of the operator's image don't exist on this machine.
+        variables = {
+            name: value
+            for name, value in pod.environment.items()
+            if not loads_code(name) and name not in ("HOME", "PYTHONPATH", "TMPDIR")
+        }
         super().__init__(
             self._launch.command(words),
             folder,

@@ -19,6 +19,7 @@ from kube.cri.oci import host_images, host_root
 from kube.cri.oci.containers import OciContainerManager
 from kube.cri.oci.records import translate_os_errors
 from kube.cri.process.stand_in import SCRIPT, ExternalProgramBridge, forward_localhost_port
+from kube.cri.programs.app_servers import select_app_arguments
 from kube.cri.programs.control import build_mounts_variable
 from kube.cri.programs.entry_points import adapt_to_container, build_base_environment, select_arguments
 from kube.cri.programs.file_names import is_renamed_file_mount
@@ -110,7 +111,7 @@ class HostProgramContainerManager(OciContainerManager):
         rule = self._programs.find_image_rule(config.image)
         may_run = rule is None or rule.host_image or self._programs.allows_exec(cmd[0])
         is_simple = parse_command(tuple(cmd), (each.container_path for each in config.mounts)) is not None
-        if may_run or not (is_simple or (rule and rule.ignore)):
+        if may_run or not (is_simple or (rule and (rule.ignore or rule.address))):
             return await super().exec_sync(container_id, cmd, timeout)
         mounts = [replace(each, host_path=f"{self._machine.root}{each.host_path}") for each in config.mounts]
         return await interpret_command(
@@ -162,7 +163,7 @@ def build_program_config(
     arguments = rewriter.rewrite_arguments(select_arguments(rule, config))
     entry_point, of_rule = adapt_to_container(rule, replace(config, envs=tuple(own.items())))
     if rule.app:
-        arguments = list(config.args)
+        arguments = list(select_app_arguments(config))
         of_rule |= build_mounts_variable(
             Mount(*paths) for paths in ({path: path for path in rule.mounts} | folders).items()
         )

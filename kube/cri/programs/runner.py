@@ -15,6 +15,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.base.process.exit_codes import KILLED_EXIT_CODE, TERMINATED_EXIT_CODE
 from kube.base.unpatched import asyncio
 from kube.cri.interface import RESTART_POLICY, ContainerConfig, PodSandboxConfig, RuntimeServiceError
+from kube.cri.programs.app_servers import select_app_arguments
 from kube.cri.programs.capacity import RequestTotal
 from kube.cri.programs.context import ContainerContext, MountedPaths, PodProcessLaunchHooks
 from kube.cri.programs.coroutines import PodFunction, run_to_exit_code
@@ -239,7 +240,7 @@ class HostProgramRunner:
             name=sandbox.name,
             namespace=sandbox.namespace,
             container=container.name,
-            args=container.args,
+            args=select_app_arguments(container) if rule.app else container.args,
             environment=variables,
             host=self.network.host,
             port=host_port,

@@ -1,27 +1,20 @@
 """Finds what a container asks for and its program can't honour. Such a container does not start. Does no I/O."""
 
+import posixpath
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import PurePath
 from typing import Final
 
 from kube.api.types.core_v1 import Container, Lifecycle, LifecycleHandler, PodSpec, Probe
-from kube.cri.programs.processes.rewriting import is_safe_env_var
-from kube.cri.programs.rules import APP_PATTERN, IgnorableField, ImageRule
+from kube.cri.programs.app_servers import serves_app
+from kube.cri.programs.code_variables import loads_code
+from kube.cri.programs.rule_mounts import is_within
+from kube.cri.programs.rules import IgnorableField, ImageRule
 from kube.cri.simulated.exec_commands import parse_command
 from kube.kubelet.volumes.files import mount_path
 
 INTERPRETER_PATTERN: Final = re.compile(r"python[\d.]*|(ba)?sh|node|npm|java|ruby|php|uv|celery|alembic")
-_APP_SERVERS: Final = (
-    "daphne",
-    "fastapi",
-    "granian",
-    "gunicorn",
-    "hypercorn",
-    "uvicorn",
-    "uwsgi",
-    "waitress-serve",
-)
 _OWN_HOSTS: Final = ("", "localhost", "127.0.0.1", "::1")
 _HOST_IMAGE: Final = "Set hostImage: true in the rule to run it"
 
@@ -42,8 +35,7 @@ def explain_refusal(
     is_on_real_node = allows_exec is not None
     remedy = _HOST_IMAGE if rule.is_process and not is_virtual else "Remove it"
     gaps: list[_Gap] = []
-    is_command_honoured = runs_commands or (is_virtual and _serves_app(container, rule))
-    if not is_command_honoured and _is_command_displaced(spec, container, rule):
+    if not runs_commands and _is_command_displaced(spec, container, rule):
         gaps.append(("command", f"the rule's program would run in place of the pod's command. {remedy}"))
     paths = [mount_path(each) for each in container.volume_mounts]
     folder = container.working_dir.rstrip("/")
@@ -52,7 +44,9 @@ def explain_refusal(
         remedy_in_rule = f"Set workingDir: {folder} in the rule, and name its script by an absolute path"
         gaps.append(("workingDir", f"the program would not run in its volume. {remedy_in_rule}"))
     for name, handler in _list_handlers(container).items():
-        if handler.exec is not None and not runs_commands:
+        # The cluster neither starts nor stops the server at an address, so only what prepares it matters.
+        is_dispensable = bool(rule.address) and name != "postStart"
+        if handler.exec is not None and not (runs_commands or is_dispensable):
             command = handler.exec.command
             is_allowed = allows_exec is not None and allows_exec(command[0])
             if not is_allowed and parse_command(command, paths) is None:
@@ -72,17 +66,25 @@ def explain_refusal(
     )
 
 
-def explain_refused_variables(rule: ImageRule, names: Iterable[str]) -> str:
+def explain_refused_variables(rule: ImageRule, container: Container, variables: Mapping[str, str]) -> str:
     """A ``command`` rule allows only its own program, so a pod must not make that load other code."""
     if rule.kind != "command" or not rule.is_process:
         return ""
-    refused = sorted(each for each in names if not is_safe_env_var(each) and each not in rule.environment)
+    names = set(filter(loads_code, variables))
+    if _leads_into_volume(variables.get("PYTHONPATH", ""), container):
+        names.add("PYTHONPATH")
+    refused = sorted(names - rule.environment.keys())
     if not refused:
         return ""
     return (
         f"the pod sets {', '.join(refused)}, which could make this machine run other code. "
         f"Set that in the environment of the rule for {rule.image}, or set hostImage: true there"
     )
+
+
+def _leads_into_volume(search_path: str, container: Container) -> bool:
+    folders = [posixpath.normpath(f"/{each.lstrip('/')}") for each in search_path.split(":") if each]
+    return any(is_within(folder, mount_path(each)) for folder in folders for each in container.volume_mounts)
 
 
 def explain_simulated_init_container(
@@ -108,21 +110,20 @@ def _is_init_container(spec: PodSpec, container: Container) -> bool:
     )
 
 
-def _serves_app(container: Container, rule: ImageRule) -> bool:
-    """Virtual time has no processes, so its own server stands in for the one that the pod starts."""
-    words = container.command[2:] if container.command[1:2] == ("-m",) else container.command
-    if not (rule.app and words) or PurePath(words[0]).name not in _APP_SERVERS:
-        return False
-    return all(each == rule.app for each in (*words, *container.args) if APP_PATTERN.fullmatch(each))
+def _is_meant_to_end(spec: PodSpec, container: Container) -> bool:
+    return (container.restart_policy or spec.restart_policy) != "Always" or _is_init_container(
+        spec, container
+    )
 
 
 def _is_command_displaced(spec: PodSpec, container: Container, rule: ImageRule) -> bool:
     if not container.command:
         return False
-    if rule.address:  # a server can stand in for another, but not for a task
-        return spec.restart_policy != "Always" or _is_init_container(spec, container)
-    if not rule.command:
-        return f"kube program {rule.app}" not in " ".join((*container.command, *container.args))
+    words = (*container.command, *container.args)
+    if rule.app:
+        return not serves_app(words, rule.app) and f"kube program {rule.app}" not in " ".join(words)
+    if not rule.command:  # a server can stand in for another, but not for a task
+        return _is_meant_to_end(spec, container) and "kube program " not in " ".join(words)
     of_rule = [PurePath(each).name.removesuffix(".exe") for each in rule.argv]
     of_pod = [PurePath(each).name.removesuffix(".exe") for each in container.command]
     if of_pod[: len(of_rule)] == of_rule:

@@ -42,7 +42,7 @@ class UnsupportedFieldReporter:
                 is_virtual=programs.network.is_virtual,
                 allows_exec=programs.allows_exec if self._has_containers else None,
             )
-            reason = reason or refusals.explain_refused_variables(rule, dict(variables))
+            reason = reason or refusals.explain_refused_variables(rule, container, dict(variables))
         if reason:
             programs.output.report_failure(
                 (container.image, reason),

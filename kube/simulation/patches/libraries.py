@@ -46,6 +46,8 @@ SAFE: Final = frozenset(
     }
 )
 """In ordinary use, these keep settings and data in objects that the application creates."""
+SHAREABLE: Final = frozenset({"sqlalchemy", "structlog"})
+"""These keep their data in objects too, but have global settings. So a container gets a copy where it can."""
 _HOOKING: Final = frozenset({"sentry_sdk"})
 """Each copy of these would add its hooks to the libraries that containers share."""
 

@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from kube.base.cache import memoize
 from kube.simulation.network.rule_usage import ImportAttempt, RuleUsage
-from kube.simulation.patches.libraries import SAFE, is_installed, is_separable
+from kube.simulation.patches.libraries import SAFE, SHAREABLE, is_installed, is_separable
 from kube.simulation.patches.private_modules import PrivateModules
 from kube.simulation.scope import is_user_file
 
@@ -72,7 +72,9 @@ class SharedLibraries:
         users = self._of_functions.copy()
         for container in self._containers:
             users.update(name for name, files in container.shared.items() if _may_leave_state(name, files))
-        names = {name for name, count in users.items() if count > 1}.difference(SAFE, self._checked)
+        names = {name for name, count in users.items() if count > 1}.difference(
+            SAFE, SHAREABLE, self._checked
+        )
         if not names:
             return ""
         has_functions = not names.isdisjoint(self._of_functions)

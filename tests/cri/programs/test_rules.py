@@ -2,7 +2,8 @@
 
 import pytest
 
-from kube.cri.programs.processes.rewriting import PortAndPathRewriter, is_safe_env_var
+from kube.cri.programs.code_variables import loads_code
+from kube.cri.programs.processes.rewriting import PortAndPathRewriter
 from kube.cri.programs.rule_syntax import parse_rule_shorthand, parse_rules
 from kube.cri.programs.rules import (
     ImageRule,
@@ -131,7 +132,11 @@ def test_patterns_are_ordered_by_specificity(step):
         ("GREETING", True),
         ("PORT", True),
         ("LD_PRELOAD", False),
-        ("PYTHONPATH", False),
+        ("PYTHONPATH", True),
+        ("ENV", True),
+        ("GITHUB_CLIENT_ID", True),
+        ("SSL_ENABLED", True),
+        ("BASH_FUNC_ls%%", False),
         ("PATH", False),
         ("NODE_NAME", True),
         ("GITHUB_TOKEN", True),
@@ -141,7 +146,7 @@ def test_patterns_are_ordered_by_specificity(step):
     ],
 )
 def test_variables_that_pods_may_set(variable, safe):
-    assert is_safe_env_var(variable) is safe
+    assert loads_code(variable) is not safe
 
 
 def test_a_relative_url_is_no_path_of_a_volume():

@@ -1,11 +1,14 @@
 """A container waits if its program can't honour its spec."""
 
+import shlex
+
 import msgspec
 import pytest
 
 from kube import Cluster, ImageRule
-from kube.api.types.core_v1 import Pod
+from kube.api.types.core_v1 import Container, Pod, VolumeMount
 from kube.cri.interface import ContainerConfig
+from kube.cri.programs.app_servers import select_app_arguments
 from kube.cri.programs.entry_points import select_arguments
 from kube.kubelet.programs import refusals
 from tests.cri.programs.workloads import build_pod, idle
@@ -45,7 +48,8 @@ def explain(kind, fields, *, ignore=(), is_virtual=False, allows_exec=None):
         ),
         ("image", {"workingDir": "/out", "volumeMounts": [{"name": "a", "mountPath": "/out"}]}, ""),
         ("command", {"workingDir": "/app", "volumeMounts": [{"name": "a", "mountPath": "/out"}]}, ""),
-        ("coroutine", {"command": ["migrate"]}, "command"),
+        ("coroutine", {"command": ["serve"]}, ""),
+        ("coroutine", {"command": ["migrate"], "spec": {"restartPolicy": "OnFailure"}}, "command"),
         ("command", {"command": ["/bin/worker", "-v"]}, ""),
         ("command", {"command": ["/usr/bin/python", "worker.py", "-v"]}, ""),
         ("command", {"command": ["python", "migrate.py"]}, "command"),
@@ -56,7 +60,8 @@ def explain(kind, fields, *, ignore=(), is_virtual=False, allows_exec=None):
         ("address", {"command": ["postgres"]}, ""),
         ("address", {"command": ["psql"], "spec": {"restartPolicy": "Never"}}, "command"),
         ("app", {"startupProbe": UNKNOWN}, "startupProbe"),
-        ("address", {"readinessProbe": UNKNOWN}, "readinessProbe"),
+        ("address", {"readinessProbe": UNKNOWN, "lifecycle": {"preStop": UNKNOWN}}, ""),
+        ("address", {"lifecycle": {"postStart": UNKNOWN}}, "postStart"),
         ("coroutine", {"livenessProbe": UNKNOWN}, "livenessProbe"),
         ("command", {"lifecycle": {"postStart": UNKNOWN, "preStop": UNKNOWN}}, "postStart, preStop"),
         ("app", {"lifecycle": {"preStop": {"exec": {"command": ["sleep", "5"]}}}}, ""),
@@ -73,17 +78,28 @@ def test_a_field_is_refused_unless_it_is_honoured_or_the_rule_ignores_it(kind, f
     assert not explain(kind, fields, ignore=refused.replace(",", "").split())
 
 
+@pytest.mark.parametrize("is_virtual", [False, True])
 @pytest.mark.parametrize(
-    ("command", "is_virtual", "is_refused"),
+    ("command", "is_refused"),
     [
-        ("uvicorn a:b", True, False),
-        ("uvicorn other:b", True, True),
-        ("migrate a:b", True, True),
-        ("uvicorn a:b", False, True),
+        ("uvicorn a:b", False),
+        ("uv run python -m gunicorn -b :80 a:b", False),
+        ("sh -c 'exec uvicorn a:b --port $PORT'", False),
+        ("sh -c 'migrate && uvicorn a:b'", True),
+        ("uvicorn other:b", True),
+        ("migrate a:b", True),
     ],
 )
-def test_virtual_time_stands_in_for_the_server_of_the_rules_app(command, is_virtual, is_refused):
-    assert bool(explain("app", {"command": command.split()}, is_virtual=is_virtual)) == is_refused
+def test_an_app_stands_for_the_command_that_serves_it(command, is_virtual, is_refused):
+    assert bool(explain("app", {"command": shlex.split(command)}, is_virtual=is_virtual)) == is_refused
+
+
+@pytest.mark.parametrize(
+    "command", ["uvicorn a:b --port 81", "uvicorn --port=81", "gunicorn -b 0.0.0.0:81 a:b"]
+)
+def test_an_app_gets_the_port_of_the_command_that_it_stands_for(command):
+    container = ContainerConfig("main", "web", "", command=tuple(command.split()), args=("-v",))
+    assert select_app_arguments(container) == ("--port", "81", "-v")
 
 
 def test_a_host_image_runs_no_command_on_virtual_time():
@@ -109,8 +125,16 @@ def test_a_rules_command_replaces_the_first_word_or_its_own_repetition(command):
 @pytest.mark.parametrize("kind", RULES)
 def test_only_a_plain_command_refuses_variables_that_load_code(kind):
     rule = ImageRule(image="web", environment={"JAVA_OPTS": "a"}, **RULES[kind])
-    text = refusals.explain_refused_variables(rule, ["PYTHONPATH", "PATH", "JAVA_OPTS", "PYTHONUNBUFFERED"])
-    assert text.startswith("the pod sets PATH, PYTHONPATH, which") == (kind in ("command", "binary"))
+    variables = dict.fromkeys(("PYTHONPATH", "PATH", "JAVA_OPTS", "ENV"), "/app")
+    text = refusals.explain_refused_variables(rule, Container(name="main"), variables)
+    assert text.startswith("the pod sets PATH, which") == (kind in ("command", "binary"))
+
+
+@pytest.mark.parametrize(("path", "is_refused"), [("/app:src", False), ("/app:/app/../app/config/lib", True)])
+def test_a_plain_command_imports_nothing_from_a_volume(path, is_refused):
+    container = Container(name="main", volume_mounts=(VolumeMount(name="a", mount_path="/app/config"),))
+    rule = ImageRule(image="web", **RULES["command"])
+    assert bool(refusals.explain_refused_variables(rule, container, {"PYTHONPATH": path})) == is_refused
 
 
 async def test_an_init_container_that_would_not_run_keeps_only_a_program_waiting():

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
 from kube.cri.programs import entry_points
+from kube.cri.programs.app_servers import select_app_arguments
 from kube.cri.programs.peers import PeerDirectory, PeerFinder
 from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.processes import hook_setup, process_tools
@@ -138,7 +139,7 @@ class ProcessSpec:
         if rule.host_image and container.command:
             own, given = [], [*container.command, *container.args]
         elif rule.app:
-            own, given = entry_points.build_entry_point(rule), list(container.args)
+            own, given = entry_points.build_entry_point(rule), list(select_app_arguments(container))
         else:
             own, given = self._adapt_rule_command(), list(entry_points.select_arguments(rule, container))
         # A coroutine function translates its arguments itself, with pod.path, pod.port and pod.address.

@@ -16,17 +16,6 @@ from typing import Final
 from kube.base.cache import memoize
 from kube.cri.programs.peers import Edit, PeerDirectory, PeerFinder
 
-_UNSAFE_ENV_VAR_PATTERN: Final = re.compile(
-    r"PATH|HOME|SHELL|TMPDIR|IFS|ENV|BASH_\w+|(?:LD|DYLD|GLIBC|MALLOC|PYTHON|PERL|RUBY|NODE|JAVA|JDK|GIT|SSL|OPENSSL)_?\w*"
-    r"|\w*_(?:OPTIONS|OPTS|PRELOAD)|GCONV_PATH|CLASSPATH|COMSPEC|PATHEXT"
-)
-"""Environment variables that pods may not set, because they could make the host run other programs."""
-_HARMLESS_ENV_VAR_PATTERN: Final = re.compile(
-    r"NODE_?(?:NAME|IP|ID|ENV)|GIT(?:HUB|LAB)_TOKEN|LDAP_(?:UR[IL]|HOST|USER|PASSWORD)|SSL_?MODE"
-    r"|PYTHON(?:UNBUFFERED|DONTWRITEBYTECODE|FAULTHANDLER|HASHSEED|UTF8)|GIT_(?:COMMIT|SHA|BRANCH|TAG)"
-    r"|\w+_(?:SERVICE_HOST|SERVICE_PORT\w*|PORT|PORT_\d+_(?:TCP|UDP|SCTP)\w*)"
-)
-"""The exceptions to the pattern above."""
 _PORT_NAME_PATTERN: Final = re.compile(
     r"(?<!im)(?<!ex)(?<!sup)(?<!trans)(?<!\bre)ports?\d*\b|\b(?:listen|bind|serve|addr|address|https?|grpc|metrics)$"
 )
@@ -159,9 +148,3 @@ def _paths_pattern(paths: tuple[str, ...]) -> re.Pattern[str] | None:
         return None
     start = r"(?:(?<![\w./-])|(?<=file://)|(?<=unix://)|(?<=sqlite:///))"
     return re.compile(rf"{start}(?:{'|'.join(map(re.escape, paths))})(?=$|[/\s,:;\"'])")
-
-
-def is_safe_env_var(variable: str) -> bool:
-    """Returns whether a pod may set this environment variable for a rule that allows only one command."""
-    name = variable.upper()
-    return not _UNSAFE_ENV_VAR_PATTERN.fullmatch(name) or bool(_HARMLESS_ENV_VAR_PATTERN.fullmatch(name))

@@ -1,0 +1,61 @@
+"""Recognizes a pod's command that only starts a server for an application, such as ``uvicorn main:app``.
+An ``app`` rule stands for such a command. Does no I/O.
+"""
+
+import re
+import shlex
+from collections.abc import Sequence
+from pathlib import PurePath
+from typing import Final
+
+from kube.cri.interface import ContainerConfig
+from kube.cri.programs.rules import APP_PATTERN
+
+_SERVERS: Final = (
+    "daphne",
+    "fastapi",
+    "granian",
+    "gunicorn",
+    "hypercorn",
+    "uvicorn",
+    "uwsgi",
+    "waitress-serve",
+)
+_LAUNCHER_PATTERN: Final = re.compile(r"exec|uv|poetry|pipenv|run|python[\d.]*|-[mu]")
+_SHELL_OPERATOR_PATTERN: Final = re.compile(r"[;&|<>`(\n]")
+_PORT_PATTERN: Final = re.compile(r" (?:(?:--port|-p)[ =]|(?:--bind|-b|--listen|--http)[ =]\S*:)(\d+) ")
+
+
+def serves_app(words: Sequence[str], app: str) -> bool:
+    """``words`` are a container's ``command`` and ``args``."""
+    command = _find_server_command(words)
+    return bool(command) and all(each == app for each in command if APP_PATTERN.fullmatch(each))
+
+
+def select_app_arguments(container: ContainerConfig) -> tuple[str, ...]:
+    """Returns the container's ``args``, after the port on which its own server would listen."""
+    if not container.command:
+        return container.args
+    command = _find_server_command((*container.command, *container.args))
+    if found := _PORT_PATTERN.search(f"{' '.join(command)} "):
+        return "--port", found[1], *container.args
+    return container.args
+
+
+def _find_server_command(words: Sequence[str]) -> Sequence[str]:
+    """Returns the words from the server's name on, or none if the command does anything else."""
+    match words:
+        case [shell, "-c", script] if PurePath(shell).name in ("sh", "bash"):
+            if _SHELL_OPERATOR_PATTERN.search(script.strip()):
+                return ()
+            try:
+                words = shlex.split(script)
+            except ValueError:
+                return ()
+    for index, word in enumerate(words):
+        name = PurePath(word).name
+        if name in _SERVERS:
+            return words[index:]
+        if not _LAUNCHER_PATTERN.fullmatch(name):
+            break
+    return ()
