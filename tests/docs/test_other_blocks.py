@@ -39,7 +39,7 @@ TESTED_IN = {
             "program-rules: # visits.py",
             "program-rules: shop/web:",
             "programs: DATA_DIR",
-            "programs: POD_PORT_6379",
+            "programs: postgres: postgres",
         ),
         *("scenario-files: time,duration", "scenarios: adopt:", "simulated-nodes: owner:"),
         *("simulation-model: DeviceClass", "store: aesgcm", "commands: duration:"),
@@ -248,6 +248,6 @@ async def test_the_rollback_script_removes_only_the_managers_of_the_new_version(
 
 def test_the_rules_for_postgres_and_redis_are_those_of_the_tested_example():
     example = yaml.decode((REPOSITORY / "examples/orders/programs.yaml").read_bytes())
-    assert yaml.decode(read_block("programs: POD_PORT_6379")) == {
+    assert yaml.decode(read_block("programs: postgres: postgres")) == {
         name: example[name] for name in ("postgres", "redis")
     }

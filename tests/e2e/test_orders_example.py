@@ -14,7 +14,7 @@ import aiohttp
 import pytest
 
 from kube import Cluster
-from tests.cri.programs.workloads import build_pod
+from tests.cri.programs.workloads import build_pod, build_service, connect
 from tests.e2e.harness import missing
 
 pytestmark = pytest.mark.long
@@ -124,12 +124,31 @@ async def test_the_rules_take_what_the_images_take(request, runtime):
             args=["redis-server", "--appendonly", "yes"],
             readinessProbe={"exec": {"command": ["redis-cli", "ping"]}, **probe},
         ),
+        build_pod(
+            "own",
+            image="redis",
+            command=["redis-server"],
+            readinessProbe={"tcpSocket": {"port": 6379}, **probe},
+        ),
+        build_service("own", selector={"app": "own"}, ports=[{"port": 6379}]),
+        build_pod(
+            "client",
+            image="postgres",
+            command=["printenv", "PGHOST"],
+            env=[{"name": "PGHOST", "value": "db.example"}],
+            spec={"restartPolicy": "Never"},
+        ),
     ]
     async with Cluster(
         programs="programs.yaml", manifests=pods, runtime=runtime, dns_upstreams=()
     ) as cluster:
-        for name in ("db", "cache"):
+        for name in ("db", "cache", "own"):
             await cluster.client.wait_for("pod", name, timeout=SECONDS)
+        async with connect(await cluster.address("own", 6379)) as (reader, writer):
+            writer.write(b"PING\r\n")
+            assert await reader.readline() == b"+PONG\r\n"
+        await cluster.client.wait_for("pod/client", "Succeeded", timeout=SECONDS)
+        assert await cluster.client.logs("client") == "db.example\n"
         assert (await cluster.client.exec("db", [*query, "-h", "localhost"])).stdout == "1\n"
         assert (await cluster.client.exec("cache", "redis-cli config get appendonly")).stdout.split()[
             1

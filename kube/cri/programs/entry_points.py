@@ -12,6 +12,7 @@ from typing import Final
 
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
 from kube.cri.programs.control import DEFAULT_PORT_VARIABLE, INTERFACE_VARIABLE
+from kube.cri.programs.official_images import select_rule_variables
 from kube.cri.programs.rules import ImageRule
 
 _INHERITED: Final = (
@@ -88,7 +89,8 @@ def build_rule_environment(
     port: Callable[[int], int] = int,
 ) -> dict[str, str]:
     """Returns the variables that override the pod's ``variables``."""
-    own = {name: expand_references(value, variables, port) for name, value in rule.environment.items()}
+    of_rule = select_rule_variables(rule.environment, dict(container.envs))
+    own = {name: expand_references(value, variables, port) for name, value in of_rule.items()}
     if rule.app:
         own |= build_import_path_variable()
     if rule.interface != "auto":

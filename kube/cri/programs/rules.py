@@ -16,6 +16,7 @@ from kube.base.cache import memoize
 from kube.base.paths import expand_path
 from kube.base.settings import check_fields
 from kube.base.shell import split_command
+from kube.cri.programs.official_images import find_official_image
 from kube.cri.programs.references import HOST, PYTHON_SCHEME, import_coroutine_function, is_host_program_image
 from kube.cri.wildcard import matches_wildcard
 
@@ -110,6 +111,7 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         if not self.image:
             raise ValueError("a rule needs an image")
         self._check_program()
+        self._adopt_official_image()
         self._normalize_pod_paths()
         for port in self.localhost_ports:
             if not 0 < port <= 0xFFFF:
@@ -117,6 +119,15 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         for name in ("directory", "venv"):
             if path := getattr(self, name):
                 force_setattr(self, name, str(expand_path(path).absolute()))
+
+    def _adopt_official_image(self) -> None:
+        if (official := find_official_image(self.argv)) is None:
+            return
+        force_setattr(self, "host_image", True)
+        force_setattr(self, "command", official.command)
+        force_setattr(self, "environment", official.environment | dict(self.environment))
+        if not (self.directory or self.working_dir):
+            force_setattr(self, "working_dir", official.working_dir)
 
     def _normalize_pod_paths(self) -> None:
         def normalize(field: str, path: str) -> str:

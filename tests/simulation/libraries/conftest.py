@@ -10,7 +10,7 @@ from tests.e2e.harness import missing
 from tests.simulation.libraries.servers import find_program, run_server, wait_until
 from tests.store.servers import free_port
 
-EXAMPLE = Path(__file__).parents[3] / "examples/orders"
+SCRIPTS = Path(__file__).parents[3] / "kube/cri/programs/official_images"
 
 
 @pytest.fixture(autouse=True)
@@ -22,7 +22,7 @@ def _libraries():
 @pytest.fixture
 def postgres(tmp_path):
     port, is_ready = free_port(), find_program("pg_isready", "postgresql")
-    command = ["sh", EXAMPLE / "postgres.sh", "-h", "127.0.0.1", "-p", port, "-F"]
+    command = ["sh", SCRIPTS / "postgres.sh", "-h", "127.0.0.1", "-p", port, "-F"]
     with run_server(
         command, port, tmp_path, PGDATA=tmp_path / "postgres", POSTGRES_PASSWORD="example"
     ) as address:

@@ -9,6 +9,7 @@ from pathlib import Path
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
 from kube.cri.programs import entry_points
 from kube.cri.programs.app_servers import select_app_arguments
+from kube.cri.programs.official_images import select_rule_variables
 from kube.cri.programs.peers import PeerDirectory, PeerFinder
 from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.processes import hook_setup, process_tools
@@ -99,7 +100,8 @@ class ProcessSpec:
         rule = self._rule
         given = dict(self._container.envs)
         # An overridden variable must not take a port or open a listener, unless the rule refers to it.
-        for name in (rule.environment.keys() - entry_points.list_references(rule)) | node_variables.keys():
+        overridden = select_rule_variables(rule.environment, given).keys()
+        for name in (overridden - entry_points.list_references(rule)) | node_variables.keys():
             given.pop(name, None)
         own = self._rewriter.rewrite_environment(given)
         self._rewritten += sorted(name for name in given if own.get(name) != given[name])

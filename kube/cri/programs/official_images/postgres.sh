@@ -15,7 +15,7 @@ esac
 
 # Prints the directory for the data, and then the init scripts. The default nodes list their volumes in a variable.
 find_files() {
-    python3 -I - <<'END'
+    "${KUBE_PYTHON:-python3}" -I - <<'END'
 import json, os
 from pathlib import Path
 
@@ -103,8 +103,8 @@ fi
 # Postgres refuses to run as root. If only root can reach the volume, it just gets another ID.
 if [ "$(id -u)" = 0 ]; then
     as_user="setpriv --reuid 65534 --regid 65534 --clear-groups"
-    $as_user sh -c 'test -w "$HOME" && mkdir -p "$PGDATA" && test -w "$PGDATA" &&
-        { test ! -e "$PGDATA/pgdata" || test -O "$PGDATA/pgdata"; }' 2>/dev/null ||
+    $as_user sh -c 'test -r "$0" && test -w "$HOME" && mkdir -p "$PGDATA" && test -w "$PGDATA" &&
+        { test ! -e "$PGDATA/pgdata" || test -O "$PGDATA/pgdata"; }' "$0" 2>/dev/null ||
         as_user="unshare --map-user 65534"
     # kubectl exec joins the namespaces of the first process, so that one must not change them.
     supervise TERM $as_user sh "$0" "$@"
@@ -113,6 +113,7 @@ fi
 if ! command -v postgres >/dev/null; then
     for bin in /usr/lib/postgresql/*/bin; do PATH=$bin:$PATH; done
 fi
+command -v postgres >/dev/null || { echo "postgres is not found on this machine: install it" >&2; exit 127; }
 # A subdirectory belongs to this user, and can be renamed once it is complete. Neither holds for a mount point.
 [ -e "$PGDATA/PG_VERSION" ] || PGDATA=$PGDATA/pgdata
 if [ ! -d "$PGDATA" ]; then
