@@ -1,10 +1,12 @@
 """Finds the endpoints behind a name and a port, as cluster DNS and kube-proxy would together. Does no I/O."""
 
+from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from kube.api.types.core_v1 import Service
+from kube.api.helpers.pods import is_pod_ready
+from kube.api.types.core_v1 import Pod, Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.validation.checks import parse_ip
 from kube.dns.index import ClusterDNSIndex
@@ -85,6 +87,22 @@ class ServiceRoutes:
     def find_service(self, name: str) -> Service | None:
         key = get_service_key(name)
         return None if key is None else self.index.services.get(key)
+
+    def find_ready_pods(self, host: str, namespace: str, pods: Iterable[Pod]) -> list[Pod] | None:
+        """Returns the ready pods behind a Service's name, or None if the name does not resolve."""
+        name = self.look_up(host, namespace)
+        if name is None or not (self.resolve(name) or self.find_external_name(name)):
+            return None
+        service = self.find_service(name)
+        if service is None or not service.spec.selector:
+            return []
+        return [
+            each
+            for each in pods
+            if each.metadata.namespace == service.metadata.namespace
+            and service.spec.selector.items() <= each.metadata.labels.items()
+            and is_pod_ready(each)
+        ]
 
     def find_external_name(self, name: str) -> str:
         """Returns the name outside of the cluster to which an ExternalName Service points, if any."""

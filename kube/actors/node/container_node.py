@@ -63,6 +63,7 @@ from kube.proxy.endpoints import Address
 from kube.proxy.modes import select_proxier_factory
 from kube.proxy.proxy_health import ProxyHealthServer
 from kube.proxy.settings import PRIMARY_ADDRESSES_KEYWORD
+lazy from kube.cri.programs.companions import is_companion
 lazy from kube.cri.programs.rules import ImageRule
 lazy from kube.cri.programs.runner import HostProgramRunner
 lazy from kube.cri.registries import RegistrySettings
@@ -354,11 +355,14 @@ class ContainerNode(KubeletNode):
         services = (
             instrument_service(machine.runtime, operations.measure_call),
             instrument_service(machine.images, operations.measure_call),
-            ContainerProber(machine.runtime, machine.streams),
+            ContainerProber(machine.runtime, machine.streams, self._is_companion),
         )
         programs = self.nodes.programs if machine.runtime.name == PROCESS else None
+        has_companions = self._has_guests and not self.nodes.require_programs
         helper = partial(
-            RealContainerRuntimeHelper if programs is None else StandInRuntimeHelper,
+            RealContainerRuntimeHelper
+            if programs is None
+            else partial(StandInRuntimeHelper, has_companions=has_companions),
             manager,
             volumes,
             hooks,
@@ -385,6 +389,12 @@ class ContainerNode(KubeletNode):
             metrics=operations.metrics,
         )
         return state, RealNodeKubeletServer(state, workers, machine.streams, stats, self._root / "logs")
+
+    def _is_companion(self, container_id: str) -> bool:
+        if not self._has_guests:
+            return False
+        containers = cast("OciRuntime", self.machine.runtime).containers
+        return is_companion(containers.get_container(container_id).record.config)
 
     def _create_guest_state(self, system: ActorSystem, state: NodeState) -> GuestNodeState:
         nodes, clock = self.nodes, system.clock

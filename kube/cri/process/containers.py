@@ -20,6 +20,7 @@ from kube.cri.oci.containers import OciContainerManager
 from kube.cri.oci.records import translate_os_errors
 from kube.cri.process.stand_in import SCRIPT, ExternalProgramBridge, forward_localhost_port
 from kube.cri.programs.app_servers import select_app_arguments
+from kube.cri.programs.companions import is_companion
 from kube.cri.programs.control import build_mounts_variable
 from kube.cri.programs.entry_points import adapt_to_container, build_base_environment, select_arguments
 from kube.cri.programs.file_names import is_renamed_file_mount
@@ -51,7 +52,7 @@ class HostProgramContainerManager(OciContainerManager):
     ) -> str:
         if config.image_ref.startswith(host_images.PREFIX):
             return await super().create_container(sandbox_id, config, sandbox_config)
-        rule = self._programs.find_image_rule(config.image)
+        rule = self._programs.find_container_rule(config)
         if rule is None:
             raise RuntimeServiceError(f'no program of the host may run for the image "{config.image}"')
         files = [mount for mount in config.mounts if is_renamed_file_mount(mount)]
@@ -64,7 +65,7 @@ class HostProgramContainerManager(OciContainerManager):
 
     async def start_container(self, container_id: str) -> None:
         record = self.get_container(container_id).record
-        rule = self._programs.find_image_rule(record.config.image)
+        rule = self._programs.find_container_rule(record.config)
         if rule is not None and rule.is_process:
             proxies = self._localhost_proxies.setdefault(container_id, [])
             with translate_os_errors():
@@ -108,6 +109,8 @@ class HostProgramContainerManager(OciContainerManager):
     async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ASYNC109  # defined by CRI
         """Interprets a simple or ignored probe or hook that may not run, as a simulated node does."""
         config = self.get_container(container_id).record.config
+        if is_companion(config):
+            return ExecSyncResponse()
         rule = self._programs.find_image_rule(config.image)
         may_run = rule is None or rule.host_image or self._programs.allows_exec(cmd[0])
         is_simple = parse_command(tuple(cmd), (each.container_path for each in config.mounts)) is not None

@@ -11,6 +11,7 @@ from kube.cri.images.image_root import ImageConfig, ImageRoot
 from kube.cri.interface import AuthConfig, Image, ImageSpec, RuntimeServiceError
 from kube.cri.oci.host_view import list_program_files
 from kube.cri.programs.references import is_host_program_image
+from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.stats import FilesystemUsage, ImageFsInfo
 
@@ -38,7 +39,7 @@ class HostProgramImageService:
             f'failed to resolve reference "{spec.image}": this node runs programs of its host, and has none for the image. '
             f"Name one with kube up --program '{spec.image}=COMMAND', or let the host stand in for the image with "
             f"--program '{spec.image}=host-image'. Cluster has programs=. "
-            "Only --runtime simulated can simulate a container beside a program"
+            "Without --runtime, a container without a rule is simulated"
         )
 
     async def list_images(self) -> tuple[Image, ...]:
@@ -51,8 +52,8 @@ class HostProgramImageService:
         return ImageFsInfo(image_filesystems=(FilesystemUsage(self._clock.now(), "/", 0, 0),))
 
     async def acquire_rootfs(self, image_id: str, holder: str = "") -> ImageRoot:  # noqa: ARG002  # host files are never removed
-        rule = self._programs.find_image_rule(image_id)
-        assert rule is not None
+        # A companion has no rule, and its placeholder needs only a shell.
+        rule = self._programs.find_image_rule(image_id) or ImageRule(image=image_id, command="sh")
         files = await asyncio.to_thread(list_program_files, rule, dict(os.environ), str(Path.cwd()))
         return ImageRoot(ImageConfig(), (Path("/"),), program_files=files)
 

@@ -177,6 +177,10 @@ class LoopbackNetwork:
         """Implements ``PodProgram.address``, and without a pod ``Cluster.address``."""
         raise RuntimeError(f"{name} can't be reached: only nodes in the cluster's own process have Services")
 
+    async def find_ready_pods(self, host: str, namespace: str) -> list[Pod] | None:  # noqa: ARG002  # for subclasses
+        """Returns the ready pods behind a Service's name, or None if the name does not resolve."""
+        return []
+
     def link_service(self, pod: ProgramPod, service: Service, port: int) -> Address | None:  # noqa: ARG002  # for subclasses
         """Returns the address of a Service's TCP port for the pod's environment variables, if there is one."""
         return None

@@ -11,6 +11,7 @@ from kube.cri.programs.app_servers import serves_app
 from kube.cri.programs.code_variables import loads_code
 from kube.cri.programs.rule_mounts import is_within
 from kube.cri.programs.rules import IgnorableField, ImageRule
+from kube.cri.programs.wait_loops import is_wait_loop
 from kube.cri.simulated.exec_commands import parse_command
 from kube.kubelet.volumes.files import mount_path
 
@@ -91,7 +92,7 @@ def explain_simulated_init_container(
     spec: PodSpec, container: Container, rules: Mapping[str, ImageRule]
 ) -> str:
     """Takes a container without a rule, and the rules of the pod's others. A program may need what it prepares."""
-    if not _is_init_container(spec, container):
+    if not _is_init_container(spec, container) or waits_for_services(spec, container):
         return ""
     waiting = [each for each in rules.values() if not each.address and "initContainers" not in each.ignore]
     if not waiting or parse_command((*container.command, *container.args), ()) is not None:
@@ -101,6 +102,10 @@ def explain_simulated_init_container(
         f"--program '{container.image}=host-image'. To only simulate it, set ignore: [initContainers] in the "
         f"rule for {waiting[0].image}"
     )
+
+
+def waits_for_services(spec: PodSpec, container: Container) -> bool:
+    return _is_init_container(spec, container) and is_wait_loop((*container.command, *container.args))
 
 
 def _is_init_container(spec: PodSpec, container: Container) -> bool:

@@ -72,6 +72,8 @@ class UnsupportedFieldReporter:
         for container in all_containers(pod.spec):
             rule = self._programs.find_image_rule(container.image)
             if rule is None:
+                if self._has_containers:
+                    found.append(f"the container {container.name} has no program, and is only simulated")
                 continue
             programs[container.name] = rule.kind
             if rule.is_process and not self._programs.network.is_virtual:

@@ -12,6 +12,7 @@ from kube.api.types.core_v1 import Container, Pod, Service
 from kube.client.typed import TypedClient
 from kube.cri.interface import NO_STATUS, ContainerConfig, ContainerState, ContainerStatus, Mount, PodStatus
 from kube.cri.linux import LinuxContainerConfig
+from kube.cri.programs.companions import mark_as_companion
 from kube.cri.programs.entry_points import check_references
 from kube.cri.programs.file_names import symlink_renamed_file_mounts
 from kube.cri.programs.network import find_target_ports
@@ -27,6 +28,7 @@ from kube.kubelet.containers.network import kernel_hostname
 from kube.kubelet.containers.service_environment import MASTER, build_env_vars_for_service
 from kube.kubelet.containers.termination import MAX_LOG_LINES, format_log_tail, read_termination_message
 from kube.kubelet.node.state import NodeState
+from kube.kubelet.programs.refusals import waits_for_services
 from kube.kubelet.programs.unsupported_event import UnsupportedFieldReporter
 from kube.kubelet.programs.volumes import HostProgramVolumeManager
 from kube.kubelet.runtimes.files import VolumeMountingRuntimeHelper
@@ -118,7 +120,9 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
         self, config: ContainerConfig, container: Container, pod: Pod, status: PodStatus
     ) -> ContainerConfig:
         config = await super().add_env_mounts_and_limits(config, container, pod, status)
-        rule = self._programs.find_image_rule(container.image)
+        if self._needs_to_wait(pod, container):
+            config = mark_as_companion(config)
+        rule = self._programs.find_container_rule(config)
         if rule is None:
             if container in pod.spec.init_containers:
                 self._unsupported.check(pod, container, ())
@@ -162,6 +166,14 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
         message = folder / f"{container.name}.{config.attempt}.message"
         return replace(
             config, mounts=(*config.mounts, Mount(container.termination_message_path, str(message)))
+        )
+
+    def _needs_to_wait(self, pod: Pod, container: Container) -> bool:
+        has_rule = self._programs.has_rule
+        return (
+            waits_for_services(pod.spec, container)
+            and not has_rule(container.image)
+            and any(has_rule(each.image) for each in all_containers(pod.spec))
         )
 
     async def _list_cluster_gaps(self, pod: Pod) -> list[str]:

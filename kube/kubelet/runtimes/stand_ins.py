@@ -7,10 +7,13 @@ from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Container, Pod, Service
 from kube.client.typed import TypedClient
-from kube.cri.interface import ContainerConfig
+from kube.cri.interface import ContainerConfig, Image, ImageSpec
+from kube.cri.programs.companions import mark_as_companion
 from kube.cri.programs.network import find_target_ports
+from kube.cri.programs.references import is_host_program_image
 from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.programs.running import ProgramPod
+from kube.cri.simulated.images import is_nonexistent_image
 from kube.kubelet.container import all_containers
 from kube.kubelet.containers.downward import PodRuntimeInfo
 from kube.kubelet.containers.service_environment import MASTER, build_env_vars_for_service
@@ -22,12 +25,27 @@ class StandInRuntimeHelper(RealContainerRuntimeHelper):
     """The helper of the runtime ``process``."""
 
     def __init__(
-        self, *arguments: Any, client: TypedClient, programs: HostProgramRunner | None, **options: Any
+        self,
+        *arguments: Any,
+        client: TypedClient,
+        programs: HostProgramRunner | None,
+        has_companions: bool = False,
+        **options: Any,
     ) -> None:
+        """``has_companions`` means that a container without a rule is simulated, and does not fail to pull."""
         assert programs is not None
         super().__init__(*arguments, client=client, programs=programs, **options)
         self._service_client = client
         self._runner = programs
+        self._has_companions = has_companions
+
+    def _is_companion(self, image: str) -> bool:
+        return self._has_companions and not (self._runner.has_rule(image) or is_host_program_image(image))
+
+    async def pull_image(self, pod: Pod, spec: ImageSpec) -> Image:
+        if self._is_companion(spec.image) and not is_nonexistent_image(spec.image):
+            return Image(id=spec.image)
+        return await super().pull_image(pod, spec)
 
     async def _resolve_env_command_and_mounts(
         self,
@@ -39,6 +57,8 @@ class StandInRuntimeHelper(RealContainerRuntimeHelper):
         services: Mapping[str, str],
     ) -> ContainerConfig:
         pod, rule = facts.pod, self._runner.find_image_rule(container.image)
+        if self._is_companion(container.image):
+            config = mark_as_companion(config)
         ports: list[int] = []
         if rule is not None and not rule.is_process:
             found = (await self._service_client.list(Service, namespace=pod.metadata.namespace)).items

@@ -165,6 +165,9 @@ class VirtualPodNetwork(LoopbackNetwork):
             await self._router.check_address(name, port)
         return name, port
 
+    async def find_ready_pods(self, host: str, namespace: str) -> list[Pod] | None:
+        return self._router.find_ready_pods(host, namespace)
+
     def link_service(self, pod: ProgramPod, service: Service, port: int) -> Address:  # noqa: ARG002  # required by the interface
         return service.spec.cluster_ip, port
 

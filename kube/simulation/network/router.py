@@ -11,7 +11,7 @@ from kube.actors.network.route_waits import RouteChanges
 from kube.actors.network.service_routes import DOMAIN
 from kube.actors.node.machine import KubeletNode
 from kube.api.helpers.pods import is_pod_active
-from kube.api.types.core_v1 import Service
+from kube.api.types.core_v1 import Pod, Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
@@ -110,6 +110,9 @@ class ClusterRouter(Router):
             await asyncio.sleep(self._stack.max_start_delay)  # a new pod without a probe may not listen yet
         if error := names.find_route(qualified, port).error:
             raise LookupError(error)
+
+    def find_ready_pods(self, host: str, namespace: str) -> list[Pod] | None:
+        return self._objects.names.find_ready_pods(host, namespace, self._objects.pods.values())
 
     # Service rules
 

@@ -150,6 +150,11 @@ class LoopbackServiceNetwork(LoopbackNetwork):
         self._gates.update()
         return address
 
+    async def find_ready_pods(self, host: str, namespace: str) -> list[Pod] | None:
+        self.ensure_watching()
+        await self._view.wait_until_synced()
+        return self._view.routes.find_ready_pods(host, namespace, self._view.pods.values())
+
     def link_service(self, pod: ProgramPod, service: Service, port: int) -> Address:
         self.ensure_watching()
         self._view.expect_service(pod.namespace, service.metadata.name)
