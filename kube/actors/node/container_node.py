@@ -410,7 +410,7 @@ class ContainerNode(KubeletNode):
         )
         rules = () if nodes.simulation is None else nodes.simulation.images_for_node(self.config.node_name)
         images = SimulatedImages(clock, nodes.chance, rules)
-        needs_program = (lambda _: True) if nodes.require_programs else nodes.programs.has_rule
+        needs_program = (lambda _: True) if nodes.require_programs else nodes.programs.needs_program
         return GuestNodeState(state, runtime, images, needs_program)
 
     async def kill(self) -> None:

@@ -10,6 +10,7 @@ from kube.base.unpatched import asyncio
 from kube.cri.images.image_root import ImageConfig, ImageRoot
 from kube.cri.interface import AuthConfig, Image, ImageSpec, RuntimeServiceError
 from kube.cri.oci.host_view import list_program_files
+from kube.cri.programs.near_misses import explain_near_miss
 from kube.cri.programs.references import is_host_program_image
 from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostProgramRunner
@@ -30,6 +31,8 @@ class HostProgramImageService:
         found = await self.image_status(spec)
         if found is not None:
             return found
+        if near_miss := explain_near_miss(self._programs.rules, spec.image):
+            raise RuntimeServiceError(near_miss)
         if is_host_program_image(spec.image):
             raise RuntimeServiceError(
                 f'pull access denied for "{spec.image}": pods may name only programs that the cluster\'s owner allows, with '

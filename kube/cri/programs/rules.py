@@ -52,7 +52,7 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     """
 
     image: str
-    """The image name as written in a pod. Without a tag it matches all tags, and ``*`` matches any string."""
+    """The image name as written in a pod, or its last parts. Without a tag it matches all tags, and ``*`` matches any string."""
     command: Sequence[str] | str = ()
     """A host program and its arguments. The pod's arguments are appended."""
     run: Callable[[Any], Awaitable[object]] | None = None
@@ -246,9 +246,9 @@ def find_image_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:
     for rule in rules:
         if any(matches_wildcard(rule.image, name) for name in image_name_variants(image)):
             return rule
-        if rule.host_image and matches_any_spelling(rule.image, image):
+        if rule.host_image and _matches_on_docker_hub(rule.image, image):
             return rule
-    return None
+    return next((rule for rule in rules if matches_any_spelling(rule.image, image)), None)
 
 
 def sort_by_specificity(patterns: Iterable[str]) -> list[str]:
@@ -276,6 +276,14 @@ def has_rule(rules: Sequence[ImageRule], image: str) -> bool:
 
 
 def matches_any_spelling(pattern: str, image: str) -> bool:
+    """Also tries the last parts of the image's name: ``web`` and ``acme/web`` match ``ghcr.io/acme/web``."""
+    return any(
+        matches_wildcard(pattern, name) or matches_wildcard(f"*/{pattern}", name)
+        for name in image_name_variants(image)
+    )
+
+
+def _matches_on_docker_hub(pattern: str, image: str) -> bool:
     """Also tries the short names of an image on Docker Hub: ``python`` matches ``docker.io/library/python``."""
     return any(
         matches_wildcard(pattern, name.removeprefix(prefix))

@@ -25,6 +25,7 @@ from kube.cri.programs.entry_points import build_rule_environment, select_variab
 from kube.cri.programs.hints import explain_failure
 from kube.cri.programs.log import HostProgramContainerLog, Stream
 from kube.cri.programs.log_store import LogStore
+from kube.cri.programs.near_misses import explain_near_miss
 from kube.cri.programs.network import Address, LoopbackNetwork
 from kube.cri.programs.output import ContainerOutput, ProgramOutput
 from kube.cri.programs.ports import LOOPBACK
@@ -94,6 +95,10 @@ class HostProgramRunner:
 
     def has_rule(self, image: str) -> bool:
         return has_rule(self.rules, image)
+
+    def needs_program(self, image: str) -> bool:
+        """Returns whether the image has a rule, or one that almost matches it."""
+        return self.has_rule(image) or bool(explain_near_miss(self.rules, image))
 
     def allows_exec(self, program: str) -> bool:
         """Returns whether a rule lets the containers of real nodes run this further program of the host."""

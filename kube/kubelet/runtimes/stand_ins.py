@@ -40,7 +40,9 @@ class StandInRuntimeHelper(RealContainerRuntimeHelper):
         self._has_companions = has_companions
 
     def _is_companion(self, image: str) -> bool:
-        return self._has_companions and not (self._runner.has_rule(image) or is_host_program_image(image))
+        return self._has_companions and not (
+            self._runner.needs_program(image) or is_host_program_image(image)
+        )
 
     async def pull_image(self, pod: Pod, spec: ImageSpec) -> Image:
         if self._is_companion(spec.image) and not is_nonexistent_image(spec.image):
