@@ -112,10 +112,13 @@ class OciContainerManager:
         engine = self._engines[self._sandboxes[record.sandbox_id].handler]
         made = Container(record, folder, engine, clock=self._clock, tasks=self._tasks, on_exit=self._on_exit)
         self._containers[record.status.id] = made
-        if record.config.image_ref.startswith(host_images.PREFIX) and not self._is_refreshing:
+        if self._has_host_files(record.config) and not self._is_refreshing:
             self._is_refreshing = True
             self._tasks.start(host_images.refresh_host_files(self._machine), name="refresh")
         return made
+
+    def _has_host_files(self, config: ContainerConfig) -> bool:
+        return config.image_ref.startswith(host_images.PREFIX)
 
     async def aclose(self) -> None:
         """Stops monitoring the containers and leaves them running."""

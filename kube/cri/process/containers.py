@@ -47,6 +47,9 @@ class HostProgramContainerManager(OciContainerManager):
         self._stand_ins: dict[str, ExternalProgramBridge] = {}
         self._localhost_proxies: dict[str, list[TCPProxy]] = {}
 
+    def _has_host_files(self, config: ContainerConfig) -> bool:  # noqa: ARG002  # this runtime has no images
+        return True
+
     async def create_container(
         self, sandbox_id: str, config: ContainerConfig, sandbox_config: PodSandboxConfig | None = None
     ) -> str:

@@ -272,3 +272,16 @@ async def test_a_job_without_a_rule_gets_the_warning_that_it_never_ends(cluster)
     assert "will never end" in warning
     with_rule = build_job("ending", {"name": "main", "image": "tools", "command": ["uname"]})
     assert not await create_and_list_warnings(cluster, with_rule)
+
+
+async def test_a_container_sees_a_saved_file_on_a_node_without_host_images(real_node, tmp_path):
+    (tmp_path / "page").write_text("old")
+    script = "cat page; echo; until grep -q new page; do sleep 0.1; done"
+    async with run_cluster({"web": {"command": ["sh", "-c", script], "directory": tmp_path}}) as cluster:
+        await cluster.client.apply(build_pod(spec=ONCE))
+        await cluster.client.wait_for("pod/web", "Running", timeout=SECONDS)
+        async with aclosing(cluster.client.follow_logs("web")) as lines:
+            assert (await anext(lines)).strip() == "old"
+        (tmp_path / "saved").write_text("new")
+        (tmp_path / "saved").replace(tmp_path / "page")
+        await cluster.client.wait_for("pod/web", "Succeeded", timeout=SECONDS)
