@@ -53,13 +53,13 @@ class EndpointBalancer:
         self._clients: LruCache[str, tuple[Address, float]] = LruCache(limit, limit * _ADDRESS_BYTES)
         """For session affinity, maps each client to its endpoint and the time when that endpoint was last chosen."""
 
-    def order_endpoints(self, client: str, endpoints: Sequence[Address], now: float) -> tuple[Address, ...]:
-        """Returns all endpoints in the order in which to try them."""
-        order = self._rng.sample(endpoints, len(endpoints))
-        if not self.affinity_seconds or not order:
-            return tuple(order)
-        known, since = self._clients.get(client, (None, now))
-        if now - since <= self.affinity_seconds:
-            order.sort(key=lambda endpoint: endpoint != known)
-        self._clients[client] = order[0], now
-        return tuple(order)
+    def choose_endpoint(self, client: str, endpoints: Sequence[Address], now: float) -> Address:
+        """``endpoints`` must not be empty. As with kube-proxy, a connection fails if the chosen one refuses it."""
+        # A plain choice would take fewer random numbers, and so change what each recorded seed does.
+        chosen = self._rng.sample(endpoints, len(endpoints))[0]
+        if self.affinity_seconds:
+            known, since = self._clients.get(client, (None, now))
+            if known is not None and known in endpoints and now - since <= self.affinity_seconds:
+                chosen = known
+            self._clients[client] = chosen, now
+        return chosen

@@ -101,7 +101,7 @@ class UserspaceProxier:
             frontend = server.frontends.get(listening)
             if frontend is None or not frontend.accepts(client):
                 return ()
-            return server.balancer.order_endpoints(client, frontend.endpoints, self._clock.monotonic())
+            return (server.balancer.choose_endpoint(client, frontend.endpoints, self._clock.monotonic()),)
 
         listener: TcpListener | UdpListener
         if protocol == "TCP":

@@ -62,4 +62,4 @@ class NodeRoutes:
             raise PacketLostError(
                 f"the traffic policy or the source ranges of Service {name.service} exclude the client"
             )
-        return self._balancers[name].order_endpoints(client, frontend.endpoints, now)[0]
+        return self._balancers[name].choose_endpoint(client, frontend.endpoints, now)

@@ -14,27 +14,25 @@ def balancer():
     return EndpointBalancer(Random(1))
 
 
-def test_every_endpoint_is_tried_once_in_any_order(balancer) -> None:
-    orders = {balancer.order_endpoints("client", ENDPOINTS, 0.0) for _ in range(100)}
-    assert len(orders) == 6
-    assert {frozenset(order) for order in orders} == {frozenset(ENDPOINTS)}
+def test_every_endpoint_may_be_chosen(balancer) -> None:
+    assert {balancer.choose_endpoint("client", ENDPOINTS, 0.0) for _ in range(100)} == set(ENDPOINTS)
 
 
 def test_affinity_lasts_from_the_last_connection_and_ends_with_the_endpoint(balancer) -> None:
     balancer.affinity_seconds = 10
-    first = balancer.order_endpoints("client", ENDPOINTS, 0.0)[0]
-    assert {balancer.order_endpoints("client", ENDPOINTS, 9.0 * i)[0] for i in range(20)} == {first}
+    first = balancer.choose_endpoint("client", ENDPOINTS, 0.0)
+    assert {balancer.choose_endpoint("client", ENDPOINTS, 9.0 * i) for i in range(20)} == {first}
     rest = tuple(each for each in ENDPOINTS if each != first)
-    second = balancer.order_endpoints("client", rest, 180.0)[0]
-    assert balancer.order_endpoints("client", ENDPOINTS, 181.0)[0] == second != first
-    assert len({balancer.order_endpoints("client", ENDPOINTS, 200.0 + 11 * i)[0] for i in range(50)}) == 3
+    second = balancer.choose_endpoint("client", rest, 180.0)
+    assert balancer.choose_endpoint("client", ENDPOINTS, 181.0) == second != first
+    assert len({balancer.choose_endpoint("client", ENDPOINTS, 200.0 + 11 * i) for i in range(50)}) == 3
 
 
 def test_the_client_that_was_seen_longest_ago_is_forgotten_first() -> None:
     balancer = EndpointBalancer(Random(1), limit=2)
     balancer.affinity_seconds = 1000
     for client in ("first", "second", "first", "third"):
-        balancer.order_endpoints(client, ENDPOINTS, 0.0)
+        balancer.choose_endpoint(client, ENDPOINTS, 0.0)
     assert list(balancer._clients) == ["first", "third"]
 
 

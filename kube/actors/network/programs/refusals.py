@@ -20,7 +20,7 @@ def explain_refusal(view: ClusterView, key: ListenerKey, route: Route) -> str:
     reasons = []
     if route.endpoints:
         number = route.endpoints[0][1]
-        reasons.append(f"no endpoint runs a program that listens on the port {number}")
+        reasons.append(f"the endpoint runs no program that listens on the port {number}")
         if any(ip in view.programs_by_ip for ip, _ in route.endpoints):
             reasons.append("A pod without a readiness probe gets connections while it is still starting")
             reasons.append(f"If the program is a coroutine, it must listen on pod.port({number})")

@@ -43,11 +43,12 @@ class Relay:
         listener.balancer.affinity_seconds = route.affinity_seconds
         now = self._clock.monotonic()
         denial = ""
-        for endpoint in listener.balancer.order_endpoints(connection.client_ip, route.endpoints, now):
-            if reason := self._explain_denial(listener, endpoint):
-                denial = reason
-            elif await self._forward_to_endpoint(listener, connection, endpoint):
+        if route.endpoints:
+            endpoint = listener.balancer.choose_endpoint(connection.client_ip, route.endpoints, now)
+            denial = self._explain_denial(listener, endpoint)
+            if not denial and await self._forward_to_endpoint(listener, connection, endpoint):
                 return
+            route = route._replace(endpoints=(endpoint,))
         error = denial or route.error or explain_refusal(view, listener.key, route)
         if error and error != listener.last_error:
             listener.last_error = error
@@ -65,7 +66,7 @@ class Relay:
     async def _forward_to_endpoint(
         self, listener: Listener, connection: ForwardedConnection, endpoint: Address
     ) -> bool:
-        """Returns False if the next endpoint should be tried."""
+        """Returns False if the endpoint has refused the connection."""
         ip, port = endpoint
         pods = tuple(self._view.programs_by_ip.get(ip, ()))
         if not pods:

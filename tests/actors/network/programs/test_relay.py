@@ -19,7 +19,7 @@ NODE_PORTS = (
     {"name": "c", "port": 3, "targetPort": "http", "nodePort": 30080},
 )
 AFFINITY = {"sessionAffinity": "ClientIP", "sessionAffinityConfig": {"clientIP": {"timeoutSeconds": 60}}}
-NO_PROGRAM = "no endpoint runs a program that listens on the port {}. If its pods are simulated, give their image a rule"
+NO_PROGRAM = "the endpoint runs no program that listens on the port {}. If its pods are simulated, give their image a rule"
 NO_PODS = "The Service web selects app=web, but no running pod has these labels."
 NO_HOSTNAME = "no pod has the hostname one and the subdomain web (a StatefulSet's serviceName)"
 
