@@ -393,7 +393,7 @@ async def test_a_later_client_finds_a_service_whose_server_keeps_only_one_of_its
         moved, fixed = pool.allocate(), pool.allocate()
         service = build_service("db", ports=[{"name": f"p{each}", "port": each} for each in (moved, fixed)])
         wait = "import os, time; print(os.environ['DB_HOST'], flush=True); time.sleep(600)"
-        programs = {"web": python(wait, f"$(POD_PORT_{moved})"), "caller": python(wait)}
+        programs = {"web": python(wait, f"$(POD_PORT_{moved})"), "caller": without_hook(python(wait))}
         async with Cluster(programs=programs, manifests=service) as cluster:
             for name, image in (("early", "caller"), ("web", "web"), ("late", "caller")):
                 await cluster.client.apply(build_pod(name, image=image, env=env(DB_HOST="db")))
@@ -442,9 +442,23 @@ async def test_a_plain_command_keeps_a_port_that_only_a_service_names(tmp_path, 
     program = {} if "app" in rule else {"command": python("import show; show.main()")}
     manifests = [build_service(ports=[{"port": port}]), build_pod(env=env(PORT=str(port)), spec=ONCE)]
     async with Cluster(
-        programs={"web": {"directory": tmp_path, **rule, **program}}, manifests=manifests
+        programs={"web": {"directory": tmp_path, "python_hook": False, **rule, **program}},
+        manifests=manifests,
     ) as cluster:
         number, _, home = (await read_result(cluster, "web")).partition(" ")
         assert (number != str(port), home != str(Path.home())) == (is_moved, True)
         await wait_for_event(cluster, "Started")
         assert is_moved or not await cluster.client.list("events", field_selector="reason=Rewritten")
+
+
+async def test_under_the_hook_only_a_library_that_bypasses_it_gets_rewritten_values(tmp_path):
+    (tmp_path / "zmq.py").touch()
+    show = "print(os.environ['PORT'], os.environ['PEER'], sys.argv[1], end=' ')"
+    rule = {"command": python(f"import os, sys; {show}; import zmq; {show}"), "directory": tmp_path}
+    variables = env(PORT="8080", PEER="db:80")
+    pod = build_pod(env=variables, args=["8080"], ports=[{"containerPort": 8080}], spec=ONCE)
+    async with Cluster(programs={"web": rule}, manifests=[build_service("db"), pod]) as cluster:
+        words = (await read_result(cluster, "web")).split()
+    assert words[:3] == ["8080", "db:80", "8080"]
+    assert words[3] == words[5] != "8080"
+    assert words[4].startswith("127.")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 
 from .sockets import translate
 
@@ -38,7 +39,16 @@ def patch_libraries(node: NodeClient, imports: ImportWatcher) -> None:
     imports.after_import("psycopg.conninfo", lambda module: _patch_psycopg(node, module))
     imports.after_import("psycopg2", lambda module: _patch_psycopg2(node, module))
     for name in _UNADAPTED_PACKAGES:
-        imports.after_import(name, lambda module: node.ask("report", _UNADAPTED_PACKAGES[module.__name__]))
+        imports.after_import(
+            name, lambda module: _fall_back_on_rewriting(node, _UNADAPTED_PACKAGES[module.__name__])
+        )
+
+
+def _fall_back_on_rewriting(node: NodeClient, package: str) -> None:
+    """The package can reach a Service, or listen on the pod's port, only with this machine's addresses."""
+    variables, arguments = node.ask("report", package)
+    os.environ.update(variables)
+    sys.argv[:] = [arguments.get(each, each) for each in sys.argv]
 
 
 def _patch_proactor(node: NodeClient, proactor: Any) -> None:
@@ -91,7 +101,7 @@ def _patch_psycopg(node: NodeClient, conninfo: Any) -> None:
     from psycopg.errors import OperationalError
 
     if not iscoroutinefunction(getattr(conninfo, "conninfo_attempts_async", None)):
-        node.ask("report", "this version of psycopg")
+        _fall_back_on_rewriting(node, "this version of psycopg")
         return
     list_attempts = conninfo.conninfo_attempts
     list_attempts_async = conninfo.conninfo_attempts_async

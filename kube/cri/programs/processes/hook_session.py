@@ -1,6 +1,6 @@
 """The node's responses to the hook in one container's Python processes."""
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
 from kube.cri.programs.control import Methods
@@ -38,6 +38,8 @@ class HookSession:
         self._explained_ports: set[int] = set()
         self._chosen_ports: set[int] = set()
         """The ports that the kernel has chosen for this container's sockets."""
+        self.rewrite: Callable[[], tuple[Mapping[str, str], Mapping[str, str]]] = lambda: ({}, {})
+        """Returns the variables and the arguments for libraries that bypass the hook. See ``ProcessSpec``."""
         self.hostname = LOOPBACK
         self._full_name = LOOPBACK
         if pod.spec is not None:
@@ -154,10 +156,13 @@ class HookSession:
         if host not in (LOOPBACK, "::1", "localhost"):
             self._program.fixed_ports.add(port)
 
-    async def report(self, package: str) -> None:
+    async def report(self, package: str) -> tuple[Mapping[str, str], Mapping[str, str]]:
         self._warn(
             f"It uses {package}, for which Service names, pod IPs and ports in the code are not adapted."
         )
+        rewritten = self.rewrite()
+        self._network.prepare_for_process(self._pod, is_exec=True)
+        return rewritten
 
     def _warn(self, text: str) -> None:
         if text in self._warnings:

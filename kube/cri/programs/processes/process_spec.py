@@ -6,6 +6,8 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
+from msgspec import Struct
+
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
 from kube.cri.programs import entry_points
 from kube.cri.programs.app_servers import select_app_arguments
@@ -19,6 +21,15 @@ from kube.cri.programs.processes.rewriting import PortAndPathRewriter
 from kube.cri.programs.proxies import exempt_services_from_proxy
 from kube.cri.programs.rule_mounts import choose_working_dir, find_host_path, is_within, list_rule_mounts
 from kube.cri.programs.rules import ImageRule
+
+
+class _Adapted(Struct):
+    environment: dict[str, str]
+    references: dict[str, str]
+    """The values for ``$(NAME)`` in the rule."""
+    changes: list[str]
+    """The names of the rewritten variables, and ``args``."""
+    command: list[str] = []
 
 
 class ProcessSpec:
@@ -45,24 +56,47 @@ class ProcessSpec:
         self._host_port = host_port
         self._peer_directory = peers
         self._peers = PeerFinder(peers)
-        folders = {mount.container_path: mount.host_path for mount in reversed(mounts.visible)}
-        self._rewriter = PortAndPathRewriter(ports, host_port, folders, self._peers)
-        # Only an image's entry point has the paths of volumes. A plain command has those of the host.
-        self._rule_folders = {path: folders[path] for path in rule.mounts}
-        self._rule_rewriter = PortAndPathRewriter(
-            ports, host_port, folders if rule.host_image else self._rule_folders, self._peers
-        )
-        self._rewritten: list[str] = []
+        self._node_variables = node_variables
+        self._folders = {mount.container_path: mount.host_path for mount in reversed(mounts.visible)}
+        self._rule_folders = {path: self._folders[path] for path in rule.mounts}
+        self._rewriter = PortAndPathRewriter(ports, host_port, self._folders, self._peers)
         self.directory = self._ensure_directory(node_variables.get("HOME", ""))
         """The working directory, as the container's processes see it."""
-        self.environment = self._build_environment(node_variables)
-        self.command = self._build_command()
-        self.unknown_hosts = frozenset(self._peers.unknown)
-        self.is_hooked = False
+        has_hook = hook_setup.HOOK_VARIABLE in node_variables
+        self._original = self._adapt((), None) if has_hook else None
+        self.is_hooked = self._original is not None and self._loads_hook(self._original.command)
         """Whether the main process is known to load the hook. Python children of other programs load it too."""
-        if hook_setup.HOOK_VARIABLE in node_variables:
+        if self._original is not None and self.is_hooked:
+            adapted = self._original
+            self._adapt(ports, None)  # a port that a variable names still moves, and the hook leads there
+        else:
+            adapted = self._adapt(ports, self._peers)
+        self.environment = dict(adapted.environment)
+        self.command = adapted.command
+        self._rewritten = adapted.changes
+        self.unknown_hosts = frozenset(self._peers.unknown)
+        if has_hook:
             self.environment["PYTHONPATH"] = hook_setup.build_python_path(self.environment)
-            self.is_hooked = hook_setup.is_python_command([mounts.locate(self.command[0]), *self.command[1:]])
+
+    def _adapt(self, ports: Sequence[int], peers: PeerFinder | None) -> _Adapted:
+        """Rewrites the paths of volumes, and the given ports and peers."""
+        rewriter = PortAndPathRewriter(ports, self._host_port, self._folders, peers)
+        # Only an image's entry point has the paths of volumes. A plain command has those of the host.
+        folders = self._folders if self._rule.host_image else self._rule_folders
+        adapted = self._build_environment(rewriter)
+        self._add_command(adapted, rewriter, PortAndPathRewriter(ports, self._host_port, folders, peers))
+        return adapted
+
+    def _loads_hook(self, command: Sequence[str]) -> bool:
+        return hook_setup.is_python_command([self.mounts.locate(command[0]), *command[1:]])
+
+    def rewrite_for_native_code(self) -> tuple[dict[str, str], dict[str, str]]:
+        """Returns what code needs that bypasses the hook: new values by variable, and new arguments by old ones."""
+        if self._original is None or not self.is_hooked:
+            return {}, {}
+        adapted = self._adapt(self._ports, self._peers)
+        variables = dict(adapted.environment.items() - self._original.environment.items())
+        return variables, dict(zip(self._original.command, adapted.command, strict=True))
 
     def use_process_tools(self, folder: Path) -> None:
         self.environment |= process_tools.build_tools_variables(folder, self.environment)
@@ -96,23 +130,23 @@ class ProcessSpec:
         """Whether the process is ``kube program``, which gets its ports while it runs."""
         return entry_points.BOOTSTRAP_SCRIPT in self.command or "kube program " in " ".join(self.command)
 
-    def _build_environment(self, node_variables: Mapping[str, str]) -> dict[str, str]:
-        rule = self._rule
+    def _build_environment(self, rewriter: PortAndPathRewriter) -> _Adapted:
+        rule, node_variables = self._rule, self._node_variables
         given = dict(self._container.envs)
         # An overridden variable must not take a port or open a listener, unless the rule refers to it.
         overridden = select_rule_variables(rule.environment, given).keys()
         for name in (overridden - entry_points.list_references(rule)) | node_variables.keys():
             given.pop(name, None)
-        own = self._rewriter.rewrite_environment(given)
-        self._rewritten += sorted(name for name in given if own.get(name) != given[name])
+        own = rewriter.rewrite_environment(given)
+        changes = sorted(name for name in given if own.get(name) != given[name])
         own |= node_variables
-        self._references = own | self._link_referenced_hosts(own) | {"POD_HOST": LOOPBACK}
+        references = own | self._link_referenced_hosts(own) | {"POD_HOST": LOOPBACK}
         of_rule = entry_points.build_rule_environment(
-            rule, self._container, self._references, self._choose_variable_port
+            rule, self._container, references, self._choose_variable_port
         )
         of_rule = PortAndPathRewriter((), int, self._rule_folders).rewrite_environment(of_rule)
         variables = entry_points.build_base_environment(rule, os.environ) | own | of_rule
-        return variables | exempt_services_from_proxy(variables)
+        return _Adapted(variables | exempt_services_from_proxy(variables), references, changes)
 
     def _choose_variable_port(self, port: int) -> int:
         """A server's image also runs its clients. ``PGPORT: $(POD_PORT_5432)`` must not misdirect ``psql -h db``."""
@@ -136,36 +170,55 @@ class ProcessSpec:
                     self._peers.skipped[f"$({name})"] = str(error)
         return hosts
 
-    def _build_command(self) -> list[str]:
+    def _add_command(
+        self, adapted: _Adapted, rewriter: PortAndPathRewriter, rule_rewriter: PortAndPathRewriter
+    ) -> None:
         rule, container = self._rule, self._container
         if rule.host_image and container.command:
             own, given = [], [*container.command, *container.args]
         elif rule.app:
             own, given = entry_points.build_entry_point(rule), list(select_app_arguments(container))
         else:
-            own, given = self._adapt_rule_command(), list(entry_points.select_arguments(rule, container))
+            own = self._adapt_rule_command(rule_rewriter, adapted.references)
+            given = list(entry_points.select_arguments(rule, container))
         # A coroutine function translates its arguments itself, with pod.path, pod.port and pod.address.
-        of_pod = given if rule.app and own else self._rewriter.rewrite_arguments(given)
+        of_pod = given if rule.app and own else rewriter.rewrite_arguments(given)
         if of_pod != given:
-            self._rewritten.append("args")
+            adapted.changes.append("args")
         if not own and not of_pod:
             raise RuntimeServiceError(
                 f"no command specified: give the container a command, or add one to the rule for {rule.image}"
             )
-        return resolve_command(own, of_pod, self.environment, self.directory, self.mounts.locate)
+        adapted.command = resolve_command(
+            own, of_pod, adapted.environment, self.directory, self.mounts.locate
+        )
 
-    def _adapt_rule_command(self) -> list[str]:
+    def _adapt_rule_command(self, rewriter: PortAndPathRewriter, references: Mapping[str, str]) -> list[str]:
         words = self._rule.argv
-        expand = partial(entry_points.expand_references, variables=self._references, port=self._host_port)
-        arguments = self._rule_rewriter.rewrite_arguments(words[1:])
+        expand = partial(entry_points.expand_references, variables=references, port=self._host_port)
+        arguments = rewriter.rewrite_arguments(words[1:])
         program = PortAndPathRewriter((), int, self._rule_folders).rewrite_arguments(words[:1])
         return [*program, *map(expand, arguments)]
 
     def build_exec_command(self, words: Sequence[str], host_port: Callable[[int], int]) -> list[str]:
         """Adapts the command of a probe or a hook. ``host_port`` must not move a port that is already in use."""
-        adapted = self._rewriter.with_port(host_port).rewrite_arguments(words)
-        command = resolve_command((), adapted, self.environment, self.directory, self.mounts.locate)
+        resolve = partial(
+            resolve_command,
+            (),
+            variables=self.environment,
+            directory=self.directory,
+            locate=self.mounts.locate,
+        )
+        command = resolve(PortAndPathRewriter((), int, self._folders).rewrite_arguments(words))
+        if not (self.is_hooked and self._loads_hook(command)):
+            command = resolve(self._rewriter.with_port(host_port).rewrite_arguments(words))
         return process_tools.substitute_wrapper(command, self.environment)
+
+    def build_exec_environment(self, command: Sequence[str]) -> dict[str, str]:
+        """A probe such as ``curl`` has no hook, even if the container's main process has one."""
+        if self._loads_hook(command):
+            return self.environment
+        return self.environment | self.rewrite_for_native_code()[0]
 
     def describe_rewriting(self) -> tuple[str, bool]:
         """Returns the message of the pod's Event, and whether it is a warning. Values may be secret, so it has none."""
