@@ -1,5 +1,6 @@
 """Authenticates a coroutine's in-process requests with its pod's token, as the HTTP filters would."""
 
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -16,7 +17,10 @@ from kube.client.interface import ApiRequest, WatchHandle
 class PodBackend:
     """Implements Backend. The token decides who the user is, so access ends with the pod or its ServiceAccount."""
 
-    def __init__(self, loopback: LoopbackBackend, token_file: Path) -> None:
+    def __init__(
+        self, loopback: LoopbackBackend, token_file: Path, has_ended: Callable[[], bool] = bool
+    ) -> None:
+        self._has_ended = has_ended
         self._loopback = loopback
         self._backend = loopback.build_external_client_backend()
         self._token_file = token_file
@@ -34,6 +38,8 @@ class PodBackend:
         return await self._backend.connect(request, await self._authenticate(), path)
 
     async def _authenticate(self) -> UserInfo:
+        if self._has_ended():
+            raise unauthorized("the container has ended")
         instance = self._loopback.instance
         if instance is None:
             raise service_unavailable("the API server is not running")

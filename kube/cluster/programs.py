@@ -108,7 +108,9 @@ class ClusterPrograms:
             return connect_over_https(context)
         token_file = require_token(context)
         user = service_account_user(context.namespace, pod.spec.service_account_name)
-        return self._api.create_client(user, context.namespace, PodBackend(self._api.loopback, token_file))
+        return self._api.create_client(
+            user, context.namespace, PodBackend(self._api.loopback, token_file, context.has_ended)
+        )
 
 
 def _list_real_node_runtimes(nodes: Mapping[str, KubeletNode]) -> list[NodeRuntime]:

@@ -19,7 +19,7 @@ def select_cluster_variables(environment: Mapping[str, str]) -> dict[str, str]:
 
 
 class PodAccess(NamedTuple):
-    """How a coroutine that runs as a container reaches a cluster. ``os.environ`` can't say: it is the host's."""
+    """How a coroutine that runs as a container reaches a cluster and its volumes. ``os.environ`` can't say: it is the host's."""
 
     server: str
     """The URL of the pod's API server, or an empty string if it does not listen."""
@@ -27,6 +27,10 @@ class PodAccess(NamedTuple):
     """The pod's own ``$KUBECONFIG`` and related variables."""
     create_client: Callable[[], Any] | None
     """Returns a new ``Client``. It is None if the pod's spec or rule names a kubeconfig."""
+    has_ended: Callable[[], bool]
+    """Returns whether the container has exited or was killed."""
+    is_in_volume: Callable[[Any], bool]
+    """Takes a path of the host, or a descriptor, for which it returns False."""
 
 
 CURRENT_POD: Final[ContextVar[PodAccess | None]] = ContextVar("kube_pod", default=None)

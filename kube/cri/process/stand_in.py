@@ -152,6 +152,8 @@ class ExternalProgramBridge:
     async def aclose(self) -> None:
         for passage in self._passages:
             await passage.aclose()
+        if self._program is not None:
+            self._program.kill()
         await self.stop(0)
         await self._tasks.aclose()
         pod = self._programs.pods.get(self._pod_uid)

@@ -40,6 +40,14 @@ class ContainerContext(Struct, frozen=True, kw_only=True):
     write_log: Callable[[str, Stream], None]
     is_killed: Callable[[], bool] = bool
     """Returns whether the container has no time to shut down gracefully."""
+    has_ended: Callable[[], bool] = bool
+    """Returns whether the container has exited or was killed, although some of its code may still run."""
+    is_in_volume: Callable[[Any], bool] = bool
+    """Takes a path of the host."""
+    function: object = None
+    """The coroutine function."""
+    on_end: list[Callable[[], None]] = field(default_factory=list)
+    """The functions that end the container's tasks on the host's loop."""
     owns_process: bool = False
     """Whether this is ``kube program``, whose global loggers write to the container's log."""
     pod: Pod | None = None
@@ -73,6 +81,12 @@ class MountedPaths:
         if not any(target.is_relative_to(root) for root in self._roots):
             raise KeyError(f"{path} leads out of the volumes of the container {name}: check its symlinks")
         return found
+
+    def is_in_volume(self, host_path: object) -> bool:
+        if not isinstance(host_path, str | bytes | os.PathLike):
+            return False
+        target = Path(os.path.realpath(os.fsdecode(host_path)))
+        return any(target.is_relative_to(root) for root in self._roots)
 
     def _translate(self, path: Path) -> Path | None:
         """The innermost mount wins."""

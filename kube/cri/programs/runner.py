@@ -246,6 +246,7 @@ class HostProgramRunner:
                 for hint in explain_failure(error, text, variables):
                     program.log.write_lines(hint, stream)
 
+        paths = MountedPaths(container)
         server, _ = self._access() or ("", b"")
         return ContainerContext(
             name=sandbox.name,
@@ -256,7 +257,11 @@ class HostProgramRunner:
             host=self.network.host,
             port=host_port,
             address=partial(self.network.resolve_address, pod),
-            path=MountedPaths(container).resolve,
+            path=paths.resolve,
+            is_in_volume=paths.is_in_volume,
+            has_ended=lambda: program.virtual_process is None and not program.is_alive,
+            function=rule.run,
+            on_end=program.on_end,
             write_log=write_log,
             is_killed=lambda: program.is_killed,
             pod=pod.spec,
@@ -305,6 +310,7 @@ class HostProgramRunner:
     def _clean_up_coroutine(
         self, pod: ProgramPod, program: ContainerProcessOrTask, context: ContainerContext
     ) -> None:
+        program.end_tasks()
         self.network.abandon_leaked_ports(pod, program)
         for clean_up in context.cleanups:
             self._cleanups.start(clean_up(), name=context.name)

@@ -82,6 +82,8 @@ class ContainerProcessOrTask:
         """Owns the commands that clients start with ``execute``."""
         self.remount: Callable[[], Awaitable[bool]] | None = None
         """Shows restored volumes in the process's mount namespace. Returns whether that has worked."""
+        self.on_end: list[Callable[[], None]] = []
+        """See ``ContainerContext``. It is empty until the coroutine has begun."""
         self.resources = ExitStack()
         """What is released when the program exits."""
         self._termination: asyncio.Event | None = None
@@ -147,7 +149,7 @@ class ContainerProcessOrTask:
         self.is_stopping = True
 
     def kill(self) -> None:
-        """Kills the process and its children. A coroutine is cancelled, and aborted if it ignores that."""
+        """Kills the process and its children. A coroutine's tasks are cancelled until they end."""
         if not self.is_alive:
             return
         self._mark_killed()
@@ -157,7 +159,8 @@ class ContainerProcessOrTask:
         elif self.virtual_process is not None:
             self.virtual_process.kill()
         else:
-            self.task.cancel()
+            if not self.end_tasks():
+                self.task.cancel()
             if not self._tasks.closed:
                 self._tasks.start(self.stop(STOP_SECONDS), name="kill")
 
@@ -166,12 +169,21 @@ class ContainerProcessOrTask:
         self.terminate()
         if await wait_for_task(self.task, seconds):
             return
-        if self.pid or self.virtual_process is not None:
-            self.kill()
-            await wait_for_task(self.task, _KILL_SECONDS)
-        else:
-            self._mark_killed()
+        self.kill()
+        is_coroutine = not self.pid and self.virtual_process is None
+        if (
+            not await wait_for_task(self.task, STOP_SECONDS if is_coroutine else _KILL_SECONDS)
+            and is_coroutine
+        ):
             await abort_tasks([self.task])
+
+    def end_tasks(self) -> bool:
+        """Ends all tasks of a coroutine on the host's loop, once. Returns whether it has any."""
+        functions = tuple(self.on_end) if self.virtual_process is None else ()
+        self.on_end.clear()
+        for function in functions:
+            function()
+        return bool(functions)
 
     def _mark_killed(self) -> None:
         self.is_stopping = True

@@ -1,4 +1,5 @@
-"""Keeps a coroutine that runs as a container away from the clusters of the host program's user.
+"""Keeps a coroutine that runs as a container away from the clusters of the host program's user, and, once the
+container has ended, from its own cluster and volumes.
 
 A coroutine shares ``os.environ`` and the home directory with the host, whose own code must keep both. So nothing is
 replaced. Our client asks ``CURRENT_POD``, and an audit hook, which acts only where that is set, covers other
@@ -11,15 +12,17 @@ import re
 import sys
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Any, Final
 
+from kube.base.unpatched import asyncio
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.environment import CURRENT_POD, NO_ADDRESS, PodAccess, select_cluster_variables
 from kube.client.kubeconfig.in_cluster import SERVICE_ACCOUNT_DIR
 from kube.cri.programs.context import ContainerContext
+from kube.sdk.programs.endings import end_tasks
 
 _NO_KUBECONFIG: Final = str(Path(os.devnull, re.sub(r"\W+", "-", NO_ADDRESS)))
 """kubectl fails for a path below a file, and prints it. For a missing file, it would try localhost:8080."""
@@ -34,13 +37,16 @@ def enter_pod(context: ContainerContext, connect: Callable[[ContainerContext], A
         context.cleanups.append(client.aclose)
         return client
 
-    server = context.server
+    build = partial(PodAccess, context.server, has_ended=context.has_ended, is_in_volume=context.is_in_volume)
     if context.environment.get("KUBECONFIG", "") != context.kubeconfig:
-        access = PodAccess(server, {"KUBECONFIG": context.environment["KUBECONFIG"]}, None)
-    elif server:
-        access = PodAccess(server, select_cluster_variables(context.environment), create_client)
+        access = build({"KUBECONFIG": context.environment["KUBECONFIG"]}, None)
+    elif context.server:
+        access = build(select_cluster_variables(context.environment), create_client)
     else:
-        access = PodAccess(server, {}, create_client)
+        access = build({}, create_client)
+    main = asyncio.current_task()
+    assert main is not None
+    context.on_end.append(partial(end_tasks, access, context, main))
     _add_hooks()
     CURRENT_POD.set(access)
 
@@ -56,8 +62,18 @@ def _add_hooks() -> None:
 
 def _on_audit_event(event: str, arguments: tuple[Any, ...]) -> None:
     """Runs for every audit event of the host, even for ``id()``, so it must return quickly."""
-    if event in _HANDLERS and (pod := CURRENT_POD.get()) is not None:
-        _HANDLERS[event](pod, *arguments)
+    if event in _EVENTS and (pod := CURRENT_POD.get()) is not None:
+        if pod.has_ended():
+            _refuse_effect(pod, event, arguments)
+        if event in _HANDLERS:
+            _HANDLERS[event](pod, *arguments)
+
+
+def _refuse_effect(pod: PodAccess, event: str, arguments: tuple[Any, ...]) -> None:
+    if event == "open" and not arguments[2] & (os.O_WRONLY | os.O_RDWR):
+        return
+    if event in _PROCESS_EVENTS or any(map(pod.is_in_volume, arguments[:2])):
+        raise OSError(errno.EIO, "the container has ended")
 
 
 def _check_file(pod: PodAccess, path: Any, *_: object) -> None:
@@ -155,5 +171,22 @@ _HANDLERS: Final[Mapping[str, Callable[..., None]]] = frozendict(
         "open": _check_file,
         "subprocess.Popen": _redirect_subprocess,
         "os.system": _check_shell_command,
+    }
+)
+_PROCESS_EVENTS: Final = ("subprocess.Popen", "os.system")
+_EVENTS: Final = frozenset(
+    {
+        *_HANDLERS,
+        *(
+            "os.chmod",
+            "os.link",
+            "os.mkdir",
+            "os.remove",
+            "os.rename",
+            "os.rmdir",
+            "os.symlink",
+            "os.truncate",
+        ),
+        *("shutil.rmtree", "sqlite3.connect"),
     }
 )
