@@ -45,6 +45,11 @@ class PolicyEvaluator:
             return f"NetworkPolicy {names} denies the ingress to port {port} of {target}"
         return ""
 
+    def explain_egress_denial(self, client: PolicyPeer, ip: str, port: int, protocol: str) -> str:
+        """``ip`` is outside of the cluster."""
+        names = self._find_denying_policies("egress", client, self.build_peer(ip, None), protocol, port)
+        return names and f"NetworkPolicy {names} denies the egress to port {port} of {ip}"
+
     def explain_dns_denial(self, client: PolicyPeer) -> str:
         server = PolicyPeer(_DNS_POD.ips[0], _DNS_POD, self._namespace_labels.get(_DNS_POD.namespace, {}))
         names = self._find_denying_policies("egress", client, server, "UDP", 53)

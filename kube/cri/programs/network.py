@@ -202,6 +202,10 @@ class LoopbackNetwork:
         """Resolves a name or an IP address as cluster DNS does. Returns None if it does not exist."""
         return HostRecord(host)
 
+    async def allows_egress(self, pod: ProgramPod, host: str, port: int, is_tcp: bool) -> bool:  # noqa: ARG002  # for subclasses
+        """Returns whether the pod's NetworkPolicies let it reach a host outside of the cluster."""
+        return True
+
     def is_cluster_ip(self, host: str) -> bool:
         return host in self._pods_by_ip
 

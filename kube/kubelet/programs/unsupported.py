@@ -3,6 +3,8 @@
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import PurePath
 
+from msgspec.structs import replace
+
 from kube.api.types.core_v1 import (
     Container,
     Pod,
@@ -40,6 +42,7 @@ def list_unsupported_fields(
                 kind,
                 rule.mounts if rule else (),
                 limits_memory=rule is not None and "resources.limits" not in rule.ignore,
+                has_hook=rule is not None and rule.python_hook,
             ),
             *_iter_port_gaps(container),
             *_iter_mount_gaps(pod.spec, container, kind, is_process=rule is not None),
@@ -83,12 +86,20 @@ def describe_appended_command(container: Container, rule: ImageRule) -> str:
 
 
 def iter_ignored_process_fields(
-    container: Container, kind: ProgramKind, rule_mounts: Iterable[str] = (), *, limits_memory: bool = False
+    container: Container,
+    kind: ProgramKind,
+    rule_mounts: Iterable[str] = (),
+    *,
+    limits_memory: bool = False,
+    has_hook: bool = False,
 ) -> Iterator[str]:
     paths = (*map(mount_path, container.volume_mounts), *rule_mounts)
     is_mounted = any(f"{container.working_dir}/".startswith(f"{each}/") for each in paths)
+    security = container.security_context or SecurityContext()
+    if has_hook:
+        security = replace(security, read_only_root_filesystem=None)
     fields = {
-        "securityContext": container.security_context not in (None, SecurityContext()),
+        "securityContext": security != SecurityContext(),
         "resources.limits": container.resources.limits and not limits_memory,
         "workingDir": container.working_dir and not (kind == "image" and is_mounted),
         "stdin": container.stdin,

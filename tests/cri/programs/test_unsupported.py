@@ -28,7 +28,7 @@ async def test_one_event_and_why_name_everything_that_is_missing():
         assert event.message.split("; ") == [
             "in main, resources.limits has no effect",
             "the container typo has no program, and is only simulated",
-            "the NetworkPolicy deny does not restrict connections that leave the cluster",
+            "the NetworkPolicy deny restricts connections that leave the cluster only in Python processes",
         ]
         answer = await cluster.client.why("pod/web")
         assert "The container main is a coroutine" in answer

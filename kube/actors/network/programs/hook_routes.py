@@ -90,6 +90,20 @@ class HookRoutes:
         listener.is_used = True
         return listener.address
 
+    async def allows_egress(self, pod: ProgramPod, host: str, port: int, protocol: str) -> bool:
+        if not self._view.has_policies:
+            return True
+        ips = [host]
+        if parse_ip(host) is None:
+            try:
+                ips = [str(each[4][0]) for each in await asyncio.get_running_loop().getaddrinfo(host, port)]
+            except OSError:  # the process's own lookup fails too
+                return True
+        denials = [self._view.explain_egress_denial(pod.uid, (ip, port), protocol) for ip in ips]
+        if all(denials):
+            self._log_once(ListenerKey(host, port), denials[0])
+        return not all(denials)
+
     async def has_server(self, key: ListenerKey) -> bool:
         """A listener accepts every connection, which would end a loop that waits for a database."""
         name, port = key.name, key.port

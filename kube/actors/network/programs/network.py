@@ -196,7 +196,7 @@ class LoopbackServiceNetwork(LoopbackNetwork):
 
     async def list_unsupported(self, pod: Pod) -> Sequence[str]:
         return [
-            f"the NetworkPolicy {each.metadata.name} does not restrict connections that leave the cluster"
+            f"the NetworkPolicy {each.metadata.name} restricts connections that leave the cluster only in Python processes"
             for each in await self._client.list(NetworkPolicy, namespace=pod.metadata.namespace)
             if "Egress" in each.spec.policy_types
             and matches_if_selector_is_valid(each.spec.pod_selector, pod.metadata.labels)
@@ -206,6 +206,9 @@ class LoopbackServiceNetwork(LoopbackNetwork):
 
     async def look_up_host(self, pod: ProgramPod, host: str) -> HostRecord | None:
         return await self._hook_routes.look_up(pod, host)
+
+    async def allows_egress(self, pod: ProgramPod, host: str, port: int, is_tcp: bool) -> bool:
+        return await self._hook_routes.allows_egress(pod, host, port, "TCP" if is_tcp else "UDP")
 
     def is_cluster_ip(self, host: str) -> bool:
         return self._hook_routes.is_cluster_ip(host)

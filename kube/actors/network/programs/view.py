@@ -176,6 +176,11 @@ class ClusterView:
             target=ip if server is None else f"pod {server.metadata.name}",
         )
 
+    def explain_egress_denial(self, client_uid: str, outside: Address, protocol: str) -> str:
+        return self._current.policies.explain_egress_denial(
+            self._build_policy_peer(client_uid), *outside, protocol
+        )
+
     def explain_dns_denial(self, client_uid: str) -> str:
         if not self.has_policies:
             return ""

@@ -7,6 +7,7 @@ import os
 from .files import patch_files
 from .imports import ImportWatcher
 from .libraries import patch_libraries
+from .limits import apply_limits
 from .node import NodeClient
 from .sockets import patch_sockets
 
@@ -17,12 +18,13 @@ if TYPE_CHECKING:
 
 def install_hook(startup_directory: str) -> None:
     settings = os.environ["KUBE_HOOK"]
-    key, hostname, *paths = settings.split("\t")
+    key, hostname, start_time, *paths = settings.split("\t")
     node = NodeClient(key)
     imports = ImportWatcher()
     patch_sockets(node, hostname)
     patch_files(dict(zip(paths[::2], paths[1::2])), imports)
     patch_libraries(node, imports)
+    apply_limits(node, float(start_time), imports)
     _pass_on_to_children(startup_directory, settings, imports)
 
 

@@ -83,7 +83,9 @@ class HookSession:
         if _is_local(target):
             return await self.route(target, port, is_tcp)
         if not self._network.is_cluster_ip(target):
-            return target, port
+            return (
+                (target, port) if await self._network.allows_egress(self._pod, target, port, is_tcp) else None
+            )
         if not is_tcp:
             self._warn("It sends UDP to the cluster, but these nodes carry only TCP.")
             return None

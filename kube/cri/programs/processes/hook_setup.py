@@ -13,7 +13,9 @@ from kube.cri.interface import Mount
 from kube.cri.programs.rules import ImageRule
 
 HOOK_VARIABLE: Final = "KUBE_HOOK"
-"""The key of the control channel, the pod's host name, and each mount path with its volume, separated by tabs."""
+"""The key of the control channel, the pod's host name, the time of ``OutsideFiles``, and each mount path with its
+volume, separated by tabs.
+"""
 _STARTUP_DIR: Final = Path(__file__).parents[1] / "hook" / "startup"
 _PYTHON_PATTERN: Final = re.compile(r"(?:python|pypy|py)[\d.]*[tw]?(?:\.exe)?", re.IGNORECASE)
 _ISOLATING_OPTION_PATTERN: Final = re.compile(r"-[bBdOPqsuv]*[EIS]\w*")
@@ -26,8 +28,10 @@ def has_hook(rule: ImageRule) -> bool:
     return rule.python_hook and (_STARTUP_DIR / "sitecustomize.py").is_file()
 
 
-def build_hook_variable(key: str, hostname: str, mounts: Iterable[Mount]) -> dict[str, str]:
-    fields = [key, hostname]
+def build_hook_variable(
+    key: str, hostname: str, start_time: float, mounts: Iterable[Mount]
+) -> dict[str, str]:
+    fields = [key, hostname, str(start_time)]
     for mount in mounts:
         is_elsewhere = mount.host_path != mount.container_path
         if mount.readonly and is_elsewhere and "\t" not in mount.container_path + mount.host_path:

@@ -42,6 +42,7 @@ elif "KUBE_HOOK" in os.environ and "_kube_hook" not in sys.modules:
         "node",
         "sockets",
         "libraries",
+        "limits",
         "install",
     ):  # each needs only earlier ones
         _load_module(_name)

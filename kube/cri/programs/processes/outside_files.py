@@ -1,0 +1,79 @@
+"""Remembers what Python processes write outside of their volumes.
+
+A container's own files end with it. Those of a process are the user's, and stay. So no other container may read them,
+or a pod without a volume would seem to keep its data.
+"""
+
+import os
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+
+from kube.base.cache import LruCache
+
+_MAX_FILES: Final = 4096
+_TIME_RESOLUTION_SECONDS: Final = 2.0
+
+_Version = tuple[int, int] | None
+"""A file's time and size, or None if it is missing or empty."""
+
+
+class _WrittenFile(Struct):
+    original: _Version
+    authors: set[int]
+    """The marks of the running containers that would have such a file in Kubernetes too."""
+    writers: set[int]
+    """Also has those that append to it."""
+    final: _Version = None
+    """Is set when the last writer exits."""
+
+
+class OutsideFiles:
+    def __init__(self) -> None:
+        self._files: LruCache[str, _WrittenFile] = LruCache(_MAX_FILES)
+        self._since: float | None = None
+
+    def get_start_time(self, new_directory: Path) -> float:
+        """No container has written a file that is older. The time comes from a file system's clock. Raises OSError."""
+        if self._since is None:
+            self._since = new_directory.stat().st_mtime - _TIME_RESOLUTION_SECONDS
+        return self._since
+
+    def is_of_other_container(self, path: str, mark: int) -> bool:
+        file = self._find(path)
+        return (
+            file is not None and mark not in file.authors and _read_version(path) not in (None, file.original)
+        )
+
+    def record_write(self, path: str, mark: int, *, is_append: bool) -> None:
+        """Call this before the write."""
+        is_foreign = is_append and self.is_of_other_container(path, mark)
+        file = self._find(path) or _WrittenFile(_read_version(path), set(), set())
+        file.writers.add(mark)
+        if not is_foreign:
+            file.authors.add(mark)
+        self._files[path] = file
+
+    def on_container_exit(self, mark: int) -> None:
+        for path, file in self._files.items():
+            if mark in file.writers:
+                file.writers.remove(mark)
+                file.authors.discard(mark)
+                file.final = _read_version(path)
+
+    def _find(self, path: str) -> _WrittenFile | None:
+        file = self._files.get(path)
+        if file is not None and not file.writers and _read_version(path) != file.final:
+            del self._files[path]  # the user has changed it since
+            return None
+        return file
+
+
+def _read_version(path: str) -> _Version:
+    with suppress(OSError):
+        found = os.stat(path)  # noqa: PTH116  # the hook sends strings
+        if found.st_size:
+            return found.st_mtime_ns, found.st_size
+    return None
