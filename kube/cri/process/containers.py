@@ -19,6 +19,8 @@ from kube.cri.oci import host_images, host_root
 from kube.cri.oci.containers import OciContainerManager
 from kube.cri.oci.records import translate_os_errors
 from kube.cri.process.stand_in import SCRIPT, ExternalProgramBridge, forward_localhost_port
+from kube.cri.programs.app_servers import select_app_arguments
+from kube.cri.programs.companions import is_companion
 from kube.cri.programs.control import build_mounts_variable
 from kube.cri.programs.entry_points import adapt_to_container, build_base_environment, select_arguments
 from kube.cri.programs.file_names import is_renamed_file_mount
@@ -47,12 +49,15 @@ class HostProgramContainerManager(OciContainerManager):
         self._stand_ins: dict[str, ExternalProgramBridge] = {}
         self._localhost_proxies: dict[str, list[TCPProxy]] = {}
 
+    def _has_host_files(self, config: ContainerConfig) -> bool:  # noqa: ARG002  # this runtime has no images
+        return True
+
     async def create_container(
         self, sandbox_id: str, config: ContainerConfig, sandbox_config: PodSandboxConfig | None = None
     ) -> str:
         if config.image_ref.startswith(host_images.PREFIX):
             return await super().create_container(sandbox_id, config, sandbox_config)
-        rule = self._programs.find_image_rule(config.image)
+        rule = self._programs.find_container_rule(config)
         if rule is None:
             raise RuntimeServiceError(f'no program of the host may run for the image "{config.image}"')
         files = [mount for mount in config.mounts if is_renamed_file_mount(mount)]
@@ -65,8 +70,8 @@ class HostProgramContainerManager(OciContainerManager):
         return container_id
 
     def _find_rule(self, container_id: str) -> ImageRule | None:
-        image = self.get_container(container_id).record.config.image
-        return self._rules.get(container_id) or self._programs.find_image_rule(image)
+        config = self.get_container(container_id).record.config
+        return self._rules.get(container_id) or self._programs.find_container_rule(config)
 
     async def start_container(self, container_id: str) -> None:
         record = self.get_container(container_id).record
@@ -115,10 +120,12 @@ class HostProgramContainerManager(OciContainerManager):
     async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ASYNC109  # defined by CRI
         """Interprets a simple or ignored probe or hook that may not run, as a simulated node does."""
         config = self.get_container(container_id).record.config
+        if is_companion(config):
+            return ExecSyncResponse()
         rule = self._find_rule(container_id)
         may_run = rule is None or rule.host_image or self._programs.allows_exec(cmd[0])
         is_simple = parse_command(tuple(cmd), (each.container_path for each in config.mounts)) is not None
-        if may_run or not (is_simple or (rule and rule.ignore)):
+        if may_run or not (is_simple or (rule and (rule.ignore or rule.address))):
             return await super().exec_sync(container_id, cmd, timeout)
         mounts = [replace(each, host_path=f"{self._machine.root}{each.host_path}") for each in config.mounts]
         return await interpret_command(
@@ -170,7 +177,7 @@ def build_program_config(
     arguments = rewriter.rewrite_arguments(select_arguments(rule, config))
     entry_point, of_rule = adapt_to_container(rule, replace(config, envs=tuple(own.items())))
     if rule.app:
-        arguments = list(config.args)
+        arguments = list(select_app_arguments(config))
         of_rule |= build_mounts_variable(
             Mount(*paths) for paths in ({path: path for path in rule.mounts} | folders).items()
         )

@@ -177,6 +177,10 @@ class LoopbackNetwork:
         """Implements ``PodProgram.address``, and without a pod ``Cluster.address``."""
         raise RuntimeError(f"{name} can't be reached: only nodes in the cluster's own process have Services")
 
+    async def find_ready_pods(self, host: str, namespace: str) -> list[Pod] | None:  # noqa: ARG002  # for subclasses
+        """Returns the ready pods behind a Service's name, or None if the name does not resolve."""
+        return []
+
     def link_service(self, pod: ProgramPod, service: Service, port: int) -> Address | None:  # noqa: ARG002  # for subclasses
         """Returns the address of a Service's TCP port for the pod's environment variables, if there is one."""
         return None
@@ -197,6 +201,10 @@ class LoopbackNetwork:
     async def look_up_host(self, pod: ProgramPod, host: str) -> HostRecord | None:  # noqa: ARG002  # for subclasses
         """Resolves a name or an IP address as cluster DNS does. Returns None if it does not exist."""
         return HostRecord(host)
+
+    async def allows_egress(self, pod: ProgramPod, host: str, port: int, is_tcp: bool) -> bool:  # noqa: ARG002  # for subclasses
+        """Returns whether the pod's NetworkPolicies let it reach a host outside of the cluster."""
+        return True
 
     def is_cluster_ip(self, host: str) -> bool:
         return host in self._pods_by_ip

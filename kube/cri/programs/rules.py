@@ -17,6 +17,7 @@ from kube.base.cache import memoize
 from kube.base.paths import expand_path
 from kube.base.settings import check_fields
 from kube.base.shell import split_command
+from kube.cri.programs.official_images import find_official_image
 from kube.cri.programs.references import HOST, PYTHON_SCHEME, import_coroutine_function, is_host_program_image
 from kube.cri.wildcard import matches_wildcard
 
@@ -52,7 +53,7 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     """
 
     image: str
-    """The image name as written in a pod. Without a tag it matches all tags, and ``*`` matches any string."""
+    """The image name as written in a pod, or its last parts. Without a tag it matches all tags, and ``*`` matches any string."""
     command: Sequence[str] | str = ()
     """A host program and its arguments. The pod's arguments are appended."""
     run: Callable[[Any], Awaitable[object]] | None = None
@@ -111,6 +112,7 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         if not self.image:
             raise ValueError("a rule needs an image")
         self._check_program()
+        self._adopt_official_image()
         self._normalize_pod_paths()
         for port in self.localhost_ports:
             if not 0 < port <= 0xFFFF:
@@ -118,6 +120,15 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         for name in ("directory", "venv"):
             if path := getattr(self, name):
                 force_setattr(self, name, str(expand_path(path).absolute()))
+
+    def _adopt_official_image(self) -> None:
+        if (official := find_official_image(self.argv)) is None:
+            return
+        force_setattr(self, "host_image", True)
+        force_setattr(self, "command", official.command)
+        force_setattr(self, "environment", official.environment | dict(self.environment))
+        if not (self.directory or self.working_dir):
+            force_setattr(self, "working_dir", official.working_dir)
 
     def _normalize_pod_paths(self) -> None:
         def normalize(field: str, path: str) -> str:
@@ -237,9 +248,9 @@ def find_image_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:
     for rule in rules:
         if any(matches_wildcard(rule.image, name) for name in image_name_variants(image)):
             return rule
-        if rule.host_image and matches_any_spelling(rule.image, image):
+        if rule.host_image and _matches_on_docker_hub(rule.image, image):
             return rule
-    return None
+    return next((rule for rule in rules if matches_any_spelling(rule.image, image)), None)
 
 
 def sort_by_specificity(patterns: Iterable[str]) -> list[str]:
@@ -267,6 +278,14 @@ def has_rule(rules: Sequence[ImageRule], image: str) -> bool:
 
 
 def matches_any_spelling(pattern: str, image: str) -> bool:
+    """Also tries the last parts of the image's name: ``web`` and ``acme/web`` match ``ghcr.io/acme/web``."""
+    return any(
+        matches_wildcard(pattern, name) or matches_wildcard(f"*/{pattern}", name)
+        for name in image_name_variants(image)
+    )
+
+
+def _matches_on_docker_hub(pattern: str, image: str) -> bool:
     """Also tries the short names of an image on Docker Hub: ``python`` matches ``docker.io/library/python``."""
     return any(
         matches_wildcard(pattern, name.removeprefix(prefix))

@@ -15,7 +15,9 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.base.process.exit_codes import KILLED_EXIT_CODE, TERMINATED_EXIT_CODE
 from kube.base.unpatched import asyncio
 from kube.cri.interface import RESTART_POLICY, ContainerConfig, PodSandboxConfig, RuntimeServiceError
+from kube.cri.programs.app_servers import select_app_arguments
 from kube.cri.programs.capacity import RequestTotal
+from kube.cri.programs.companions import build_companion_rule, is_companion
 from kube.cri.programs.context import ContainerContext, MountedPaths, PodProcessLaunchHooks
 from kube.cri.programs.coroutines import PodFunction, run_to_exit_code
 from kube.cri.programs.directories import PodDirectories
@@ -23,6 +25,7 @@ from kube.cri.programs.entry_points import build_rule_environment, select_variab
 from kube.cri.programs.hints import explain_failure
 from kube.cri.programs.log import HostProgramContainerLog, Stream
 from kube.cri.programs.log_store import LogStore
+from kube.cri.programs.near_misses import explain_near_miss
 from kube.cri.programs.network import Address, LoopbackNetwork
 from kube.cri.programs.output import ContainerOutput, ProgramOutput
 from kube.cri.programs.ports import LOOPBACK
@@ -81,12 +84,21 @@ class HostProgramRunner:
     def find_image_rule(self, image: str) -> ImageRule | None:
         return find_image_rule(self.rules, image)
 
+    def find_container_rule(self, container: ContainerConfig) -> ImageRule | None:
+        if is_companion(container):
+            return build_companion_rule(container, self.network, self.has_rule)
+        return self.find_image_rule(container.image)
+
     def get_tasks(self) -> dict[str, asyncio.Task[object]]:
         """Returns the task of each running container, by ``namespace/pod/container``."""
         return {each.get_name().partition("/")[2]: each for each in self._tasks.running()}
 
     def has_rule(self, image: str) -> bool:
         return has_rule(self.rules, image)
+
+    def needs_program(self, image: str) -> bool:
+        """Returns whether the image has a rule, or one that almost matches it."""
+        return self.has_rule(image) or bool(explain_near_miss(self.rules, image))
 
     def allows_exec(self, program: str) -> bool:
         """Returns whether a rule lets the containers of real nodes run this further program of the host."""
@@ -234,17 +246,22 @@ class HostProgramRunner:
                 for hint in explain_failure(error, text, variables):
                     program.log.write_lines(hint, stream)
 
+        paths = MountedPaths(container)
         server, _ = self._access() or ("", b"")
         return ContainerContext(
             name=sandbox.name,
             namespace=sandbox.namespace,
             container=container.name,
-            args=container.args,
+            args=select_app_arguments(container) if rule.app else container.args,
             environment=variables,
             host=self.network.host,
             port=host_port,
             address=partial(self.network.resolve_address, pod),
-            path=MountedPaths(container).resolve,
+            path=paths.resolve,
+            is_in_volume=paths.is_in_volume,
+            has_ended=lambda: program.virtual_process is None and not program.is_alive,
+            function=rule.run,
+            on_end=program.on_end,
             write_log=write_log,
             is_killed=lambda: program.is_killed,
             pod=pod.spec,
@@ -293,6 +310,7 @@ class HostProgramRunner:
     def _clean_up_coroutine(
         self, pod: ProgramPod, program: ContainerProcessOrTask, context: ContainerContext
     ) -> None:
+        program.end_tasks()
         self.network.abandon_leaked_ports(pod, program)
         for clean_up in context.cleanups:
             self._cleanups.start(clean_up(), name=context.name)

@@ -20,6 +20,7 @@ from kube.cri.interface import (
     RuntimeServiceError,
 )
 from kube.cri.linux import LinuxContainerConfig
+from kube.cri.programs.companions import is_companion, mark_as_companion
 from kube.cri.programs.entry_points import check_references
 from kube.cri.programs.file_names import symlink_renamed_file_mounts
 from kube.cri.programs.network import find_target_ports
@@ -35,6 +36,7 @@ from kube.kubelet.containers.network import kernel_hostname
 from kube.kubelet.containers.service_environment import MASTER, build_env_vars_for_service
 from kube.kubelet.containers.termination import MAX_LOG_LINES, format_log_tail, read_termination_message
 from kube.kubelet.node.state import NodeState
+from kube.kubelet.programs.refusals import waits_for_services
 from kube.kubelet.programs.unsupported_event import UnsupportedFieldReporter
 from kube.kubelet.programs.volumes import HostProgramVolumeManager
 from kube.kubelet.runtimes.files import VolumeMountingRuntimeHelper
@@ -126,7 +128,9 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
         self, config: ContainerConfig, container: Container, pod: Pod, status: PodStatus
     ) -> ContainerConfig:
         config = await super().add_env_mounts_and_limits(config, container, pod, status)
-        rule = self._programs.find_image_rule(container.image)
+        if self._needs_to_wait(pod, container):
+            config = mark_as_companion(config)
+        rule = self._programs.find_container_rule(config)
         if rule is None:
             if container in pod.spec.init_containers:
                 self._unsupported.check(pod, container, ())
@@ -168,7 +172,7 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
         folder = self._programs.directories.ensure_pod_dir(pod.metadata.uid)
         config = symlink_renamed_file_mounts(config, folder)
         message = folder / f"{container.name}.{config.attempt}.message"
-        if self._programs.find_image_rule(container.image) != rule:
+        if not is_companion(config) and self._programs.find_image_rule(container.image) != rule:
             raise RuntimeServiceError(f"the rule for {container.image} has just changed")
         return replace(
             config, mounts=(*config.mounts, Mount(container.termination_message_path, str(message)))
@@ -177,9 +181,17 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
     async def create_container(
         self, sandbox_id: str, config: ContainerConfig, pod: Pod, status: PodStatus
     ) -> str:
-        if not self._programs.has_rule(config.image):
+        if self._programs.find_container_rule(config) is None:
             return await super().create_container(sandbox_id, config, pod, status)
         return await self._runtime.create_container(sandbox_id, config, self._build_sandbox_config(pod, 0))
+
+    def _needs_to_wait(self, pod: Pod, container: Container) -> bool:
+        has_rule = self._programs.has_rule
+        return (
+            waits_for_services(pod.spec, container)
+            and not has_rule(container.image)
+            and any(has_rule(each.image) for each in all_containers(pod.spec))
+        )
 
     async def _list_cluster_gaps(self, pod: Pod) -> list[str]:
         volumes = sorted(self._volumes.substituted.get(pod.metadata.uid, ()))
