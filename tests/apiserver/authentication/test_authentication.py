@@ -19,6 +19,8 @@ from kube.apiserver.authentication.interface import (
     CREDENTIAL_ID,
     Credentials,
     InvalidCredentialsError,
+    build_component_user_info,
+    loopback_user,
     service_account_user,
     with_authenticated_group,
 )
@@ -267,3 +269,31 @@ async def test_the_issuer_of_a_certificate_is_verified_once(authority, clock):
         with record_lines(is_issued_by) as lines:
             assert (await proxies.authenticate(credentials)).username == "jane"
         assert bool(lines) is is_first
+
+
+async def test_a_proxy_passes_on_the_uid_the_groups_and_the_extra_values(authority, clock):
+    options = RequestHeader(client_ca=authority.certificate, uid_headers=("X-Remote-Uid",))
+    proxies = ProxyAuthenticator(options, CertificateAuthenticator(clock, Metrics()), authority.certificate)
+    given = [("User", "jane"), ("Uid", "7"), ("Group", "dev"), ("Group", "qa"), ("Extra-A", "b")]
+    headers = CIMultiDict((f"X-Remote-{key}", value) for key, value in given)
+    certificate = issue(authority, clock.now(), "CN=front-proxy-client")
+    user = await proxies.authenticate(Credentials(certificate, headers=headers))
+    assert user == UserInfo(username="jane", uid="7", groups=("dev", "qa"), extra={"a": ("b",)})
+
+
+async def test_a_certificate_gives_its_uid_and_its_remaining_time_is_counted(authority, clock):
+    metrics, credentials = Metrics(), Credentials(certificate=issue(authority, clock.now(), "CN=a,UID=7"))
+    assert (await CertificateAuthenticator(clock, metrics).authenticate(credentials)).uid == "7"
+    assert b'certificate_expiration_seconds_bucket{le="7200' in metrics.render()
+
+
+async def test_a_static_token_is_valid_only_for_the_audiences_of_the_server():
+    tokens = BearerAuthenticator(StaticTokenAuthenticator({"s3cret": ADMIN}), audiences=("api", "old"))
+    assert (await tokens.authenticate_token("s3cret", ("vault", "api"))).audiences == ("api",)
+    with pytest.raises(InvalidCredentialsError):
+        await tokens.authenticate_token("s3cret", ("vault",))
+
+
+def test_the_components_have_the_identities_that_the_default_roles_name():
+    assert loopback_user().username == "system:apiserver"
+    assert build_component_user_info("system:kube-scheduler").groups == ("system:authenticated",)

@@ -47,6 +47,7 @@ async def test_a_valid_bootstrap_token_is_accepted(changes, groups):
     ("changes", "fields"),
     [
         ({"token-secret": b"0123456789abcdee"}, {}),
+        ({"token-secret": b"0123456789abcdef\xff"}, {}),
         ({"token-id": b"other1"}, {}),
         ({"usage-bootstrap-authentication": b"false"}, {}),
         ({"usage-bootstrap-authentication": None}, {}),

@@ -29,6 +29,8 @@ def by_email(rule):
         ({"issuer": ISSUER | {"discoveryURL": "https://other.invalid"}}, ""),
         ({"issuer": ISSUER | {"discoveryURL": "https://issuer.invalid/"}}, "must be different from URL"),
         ({"userValidationRules": [{}]}, "expression: Required value"),
+        ({"userValidationRules": [{"expression": "user.username"}]}, "must evaluate to bool"),
+        ({"claimValidationRules": [{"expression": "'yes'"}]}, "must evaluate to bool"),
         (by_email("claims.email_verified == true"), ""),
         (by_email("claims.?email_verified.orValue(true) == true"), ""),
         (by_email("claims.boss.email_verified == true"), "email_verified must be used"),
@@ -47,3 +49,8 @@ def test_settings_from_flags_need_no_feature_gate():
     configuration = AuthenticationConfiguration(jwt=(convert(JWT, JWTAuthenticator),), anonymous=NO_ONE)
     options = AuthenticationOptions(configuration=configuration, request_header=RequestHeader(client_ca=b""))
     require_authn_feature_gates(options, EnabledFeatureGates())
+
+
+def test_durations_and_names_may_be_given_as_strings():
+    assert AuthenticationOptions(max_token_seconds="2h").max_token_seconds == 7200
+    assert RequestHeader(client_ca=b"", allowed_names="proxy").allowed_names == ("proxy",)

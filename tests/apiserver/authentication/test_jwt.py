@@ -6,6 +6,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ed25519, padding, rsa
 from cryptography.hazmat.primitives.hashes import SHA256
 
+from kube.apiserver.authentication.oidc import _parse_unverified
 from kube.apiserver.authentication import jwt
 from kube.apiserver.authentication.public_keys import load_public_keys
 from kube.apiserver.authentication.service_account_claims import TokenIssuer
@@ -45,3 +46,20 @@ def test_other_types_of_keys_are_refused(load):
 def test_further_keys_may_be_certificates_and_are_listed_once():
     (other,) = load_public_keys(CertificateAuthority.create(SeededRandom(2)).certificate)
     assert TokenIssuer(KEY, other_keys=(KEY.public, other)).keys == (KEY.public, other)
+
+
+def test_a_token_with_characters_outside_of_base64_is_no_token():
+    token = KEY.sign({})
+    assert jwt.parse_jwt(token) is not None
+    assert jwt.parse_jwt(f"{token[:-8]}!!!!{token[-8:]}") is None
+
+
+def test_equal_claims_give_equal_tokens():
+    """A simulation must repeat exactly."""
+    first, second = KEY.sign({"a": 1, "b": 2}), KEY.sign({"b": 2, "a": 1})
+    assert jwt.parse_jwt(first).signed == jwt.parse_jwt(second).signed
+    assert (first == second) is jwt.HAS_DETERMINISTIC_ECDSA
+
+
+def test_a_token_whose_claims_are_no_object_is_no_token_of_an_issuer():
+    assert _parse_unverified(KEY.sign(["iss"])) == (None, {})

@@ -289,7 +289,13 @@ async def test_a_legacy_token_needs_its_secret_and_its_account(claims, secret, a
         [key.public], server._find, server.clock, note_use, TokenMetrics(Metrics())
     )
     with pytest.raises(InvalidCredentialsError, match=message) if message else nullcontext():
-        assert await tokens.authenticate_token(token, API)
+        user = (await tokens.authenticate_token(token, API)).user
+        assert (user.username, user.uid) == ("system:serviceaccount:ns:robot", "a")
+        assert "system:serviceaccounts:ns" in user.groups
+
+
+def test_the_subject_of_a_token_names_the_namespace_of_its_account():
+    assert json.loads(jwt.parse_jwt(Server().issue()).payload)["sub"] == "system:serviceaccount:ns:robot"
 
 
 async def test_the_signature_of_a_token_is_verified_once():

@@ -5,9 +5,10 @@ from collections import Counter
 import pytest
 from msgspec.structs import replace
 
+from kube.apiserver.authorization.policy import build_non_resource_rule, build_policy_rule
 from kube.api.releases.features import resolve_features
 from kube.api.types.authentication_v1 import UserInfo
-from kube.api.types.rbac_v1 import ClusterRole, PolicyRule, RoleRef, Subject
+from kube.api.types.rbac_v1 import ClusterRole, PolicyRule, Subject
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.authentication.interface import ANONYMOUS_USER, service_account_user
 from kube.apiserver.authorization import default_roles
@@ -25,20 +26,49 @@ MANAGER = UserInfo(username="system:kube-controller-manager", groups=("system:au
 JANE = UserInfo(username="jane", groups=("system:authenticated",))
 
 
-def test_role_names_are_unique_and_bindings_refer_to_existing_roles():
-    assert len(BY_NAME) == len(OBJECTS)
-    assert Counter(obj.kind for obj in OBJECTS) == {
+@pytest.fixture
+def by_name():
+    """Builds the objects during the test, because ``make guards`` can't change what has run at import."""
+    default_roles._build_default_rbac_objects.cache_clear()
+    return {(obj.kind, obj.metadata.namespace, obj.metadata.name): obj for obj in default_rbac_objects()}
+
+
+def test_a_rule_is_written_as_lists_of_words():
+    assert build_policy_rule("list get", "core apps", "pods", "b a") == PolicyRule(
+        verbs=("get", "list"), api_groups=("", "apps"), resources=("pods",), resource_names=("a", "b")
+    )
+    assert build_non_resource_rule("/b", "/a") == PolicyRule(verbs=("get",), non_resource_urls=("/a", "/b"))
+
+
+def test_a_role_of_a_namespace_is_bound_there(by_name):
+    key = "kube-public", "system:controller:bootstrap-signer"
+    assert any(rule.resource_names == ("cluster-info",) for rule in by_name["Role", *key].rules)
+    account = Subject(kind="ServiceAccount", name="bootstrap-signer", namespace="kube-system")
+    assert by_name["RoleBinding", *key].subjects == (account,)
+    masters = Subject(api_group="rbac.authorization.k8s.io", kind="Group", name="system:masters")
+    assert by_name["ClusterRoleBinding", "", "cluster-admin"].subjects == (masters,)
+
+
+def test_aggregated_roles_can_be_left_empty_for_their_controller():
+    empty = {each.metadata.name for each in default_rbac_objects(aggregated=False) if not getattr(each, "rules", True)}
+    assert empty == {"admin", "edit", "view"}
+
+
+def test_role_names_are_unique_and_bindings_refer_to_existing_roles(by_name):
+    assert len(by_name) == len(OBJECTS)
+    assert Counter(obj.kind for obj in by_name.values()) == {
         "ClusterRole": 78,
         "ClusterRoleBinding": 58,
         "Role": 7,
         "RoleBinding": 7,
     }
-    for obj in OBJECTS:
+    for obj in by_name.values():
         assert obj.metadata.labels["kubernetes.io/bootstrapping"] == "rbac-defaults"
         assert obj.metadata.annotations == {"rbac.authorization.kubernetes.io/autoupdate": "true"}
         if obj.kind.endswith("Binding"):
             namespace = obj.metadata.namespace if obj.role_ref.kind == "Role" else ""
-            assert (obj.role_ref.kind, namespace, obj.role_ref.name) in BY_NAME
+            assert (obj.role_ref.kind, namespace, obj.role_ref.name) in by_name
+            assert obj.role_ref.api_group == "rbac.authorization.k8s.io"
 
 
 def may(user, verb, resource, group="", *, subresource="", namespace="", name=""):
@@ -90,8 +120,8 @@ def test_default_roles_grant_the_expected_non_resource_urls(path, anybody, authe
         assert (POLICY.authorize(asked).decision is Decision.ALLOW) is expected
 
 
-def test_aggregated_roles_hold_the_rules_of_those_below():
-    view, edit, admin = (BY_NAME["ClusterRole", "", name] for name in ("view", "edit", "admin"))
+def test_aggregated_roles_hold_the_rules_of_those_below(by_name):
+    view, edit, admin = (by_name["ClusterRole", "", name] for name in ("view", "edit", "admin"))
     parts = [BY_NAME["ClusterRole", "", f"system:{name}"] for name in ("aggregate-to-view", "metrics-reader")]
     assert view.rules == (*parts[0].rules, *parts[1].rules)
     assert set(view.rules) < set(edit.rules) < set(admin.rules)
@@ -151,10 +181,11 @@ def test_aggregated_rules_are_left_to_the_aggregation_controller():
 
 
 def test_a_binding_to_another_role_is_recreated():
-    moved = replace(
-        BINDING, role_ref=RoleRef(api_group="rbac.authorization.k8s.io", kind="ClusterRole", name="other")
-    )
-    assert reconcile(moved, BINDING).role_ref == BINDING.role_ref
+    own = {"labels": {"mine": "1"}, "annotations": {"note": "2"}}
+    recreated = reconcile(vary(BINDING, role_ref={"name": "other"}, metadata=own), BINDING)
+    assert recreated.role_ref == BINDING.role_ref
+    assert recreated.metadata.labels == BINDING.metadata.labels | own["labels"]
+    assert recreated.metadata.annotations == BINDING.metadata.annotations | own["annotations"]
     with pytest.raises(TypeError):
         reconcile(ROLE, BINDING)
 

@@ -4,6 +4,7 @@ import pytest
 
 from kube.api.releases.features import EnabledFeatureGates
 from kube.api.types.authentication_v1 import UserInfo
+from kube.api.types.certificates_v1 import PodCertificateRequest, PodCertificateRequestSpec
 from kube.api.types.core_v1 import (
     ConfigMapVolumeSource,
     Container,
@@ -59,7 +60,7 @@ OBJECTS = {
     "pods": [pod("a", "n1", SECRET, CONFIG, CLAIM), pod("b", "n2", {"secret": SecretVolumeSource(secret_name="other")}), pod("m", "n1", {"secret": SecretVolumeSource(secret_name="stolen")}, annotations=MIRROR)],
     "persistentvolumes": [VOLUME],
     "resourceslices": [ResourceSlice(metadata=ObjectMeta(name=node), spec=ResourceSliceSpec(node_name=node)) for node in ("n1", "n2")],
-    "podcertificaterequests": [],
+    "podcertificaterequests": [PodCertificateRequest(metadata=ObjectMeta(name=name, namespace=namespace), spec=PodCertificateRequestSpec(node_name=node)) for namespace, name, node in (("default", "r", "n1"), ("ns", "r", "n2"), ("ns", "own", "n1"))],
 }  # fmt: skip
 
 
@@ -85,7 +86,11 @@ class Cache:
         return [StoredObjectVersion(b"", 1, each) for each in self.objects]
 
     def peek_by_namespaced_name(self, path):
-        return next((entry for entry in self.peek_all() if entry.object.metadata.name == path), None)
+        for entry in self.peek_all():
+            meta = entry.object.metadata
+            if f"{meta.namespace}/{meta.name}".removeprefix("/") == path:
+                return entry
+        return None
 
 
 @pytest.fixture
@@ -117,6 +122,7 @@ async def decide(authorizer, request, user="system:node:n1", groups=("system:nod
     "create events -", "watch pods - metadata.name=a", "get serviceaccounts robot", "create csinodes@storage.k8s.io -", "get csinodes@storage.k8s.io n1",
     "create resourceslices@resource.k8s.io -", "update resourceslices@resource.k8s.io n1", "list resourceslices@resource.k8s.io - spec.nodeName=n1",
     "create podcertificaterequests@certificates.k8s.io -", "list podcertificaterequests@certificates.k8s.io - spec.nodeName=n1",
+    "get podcertificaterequests@certificates.k8s.io own", "create tokenreviews@authentication.k8s.io -",
 ])  # fmt: skip
 async def test_a_node_is_allowed_its_own_requests(authorizer, request_):
     assert (await decide(authorizer, request_)).decision is Decision.ALLOW
@@ -137,6 +143,8 @@ async def test_a_node_is_allowed_its_own_requests(authorizer, request_):
     ("update leases@coordination.k8s.io n2", "can only access node lease with the same name as the requesting node"),
     ("delete deployments@apps x", ""),
     ("delete nodes n1", ""),
+    ("get services/proxy x", ""),
+    ("get services@serving.knative.dev x", ""),
     ("get nodes/proxy n1", ""),
     ("get secrets/status s", "cannot read subresource"),
     ("get persistentvolumes/status pv", "cannot get subresource"),

@@ -246,6 +246,28 @@ def test_a_rule_for_names_is_judged_by_the_name_each_time():
     assert policy.authorize(ask_path("/pods")).decision is Decision.NO_OPINION
 
 
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"user": {"username": "joe"}},
+        {"user": {"groups": ()}},
+        {"verb": "delete"},
+        {"namespace": "default"},
+        {"api_group": "metrics.k8s.io"},
+        {"resource": "secrets"},
+        {"subresource": "exec"},
+    ],
+    ids=str,
+)
+def test_a_cached_verdict_does_not_apply_to_a_neighbouring_request(change):
+    subject = GROUP if change == {"user": {"groups": ()}} else USER
+    policy = RbacPolicy((READER, binding("b", "ns", ref("ClusterRole", "reader"), subject)))
+    allowed = ask(namespace="ns")
+    for _ in range(2):
+        assert policy.authorize(allowed).decision is Decision.ALLOW
+        assert policy.authorize(vary(allowed, **change)).decision is Decision.NO_OPINION
+
+
 def test_union_asks_in_turn_and_keeps_the_reasons():
     policy = RbacPolicy((cluster_binding("b", "gone", USER),))
     masters = UserInfo(username="root", groups=("system:masters",))

@@ -8,6 +8,7 @@ import pytest
 from memory_api import MemoryApi
 from msgspec.structs import replace
 
+from kube.client.leaderelection.observer import LeaseObserver
 from kube.api.types.coordination_v1 import Lease, LeaseSpec
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery import errors
@@ -396,3 +397,40 @@ async def test_one_candidate_leads_and_only_for_ten_seconds_after_it_sent_its_la
             world.tasks[name].cancel()
     assert world.log
     await world.aclose()
+
+
+def test_a_released_lease_expires_after_a_second_and_keeps_its_transitions():
+    candidate = LeaseCandidateState("me", ElectionConfig())
+    candidate.record_lease_write(lease("me", transitions=3), 100.0)
+    moment = "1970-01-01T00:00:07.000000Z"
+    expected = replace(lease("", duration=1, transitions=3).spec, acquire_time=moment, renew_time=moment)
+    assert candidate.build_released_lease_spec(7.0) == expected
+
+
+def put_lease(world, namespace, name, holder):
+    return world.api.put(replace(lease(holder), metadata=ObjectMeta(name=name, namespace=namespace)))
+
+
+async def test_a_candidate_watches_only_its_own_lease(world):
+    held = put_lease(world, "shop", "scheduler", "other")
+    elector = world.run("a", namespace="shop")
+    await settle()
+    for namespace, name in (("default", "scheduler"), ("kube-system", "scheduler"), ("shop", "manager")):
+        put_lease(world, namespace, name, "stranger")
+        await settle()
+        assert elector.leader == "other"
+    assert elector.key == "shop/scheduler"
+    assert world.api.requests[-1].options.resource_version == held.metadata.resource_version
+
+
+async def test_an_observer_reads_only_the_leases_of_its_namespace(world):
+    def fail():
+        pytest.fail("the observer has read another Lease")
+
+    for namespace, holder in (("default", ""), ("shop", "a"), ("third", "")):
+        put_lease(world, namespace, "scheduler", holder)
+        put_lease(world, namespace, f"peer-{namespace}", holder)
+    client, clock = Client(world.transport, resources=world.api.resources), world.clock
+    observer = LeaseObserver(client, clock, clock.monotonic, namespace="shop", config=ElectionConfig())
+    await observer.wait_for_lease_state("scheduler", held=True, meanwhile=fail)
+    assert await observer.list_lease_names("peer-") == ["peer-shop"]
