@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 _KEY_METHODS: Final = ("add", "discard", "get", "pop", "setdefault")
-_LOG_METHODS: Final = ("debug", "info", "warning", "error", "exception")
+_LOG_METHODS: Final = ("debug", "info", "warning", "error", "exception", "bind")
 
 type Found = Iterator[tuple[ast.expr | ast.keyword, bool | str | None]]
 """Yields nodes, each with the constant that has the effect of removing it. A keyword argument has None."""
@@ -75,8 +75,8 @@ def _split_condition(test: ast.expr, replacement: bool) -> Found:
 
 
 def _find_keywords(node: ast.AST) -> Found:
-    """Leaves out the fields of log entries, and namespaces, which have mutations of their own."""
-    if isinstance(node, ast.Call) and _get_name(node.func) not in _LOG_METHODS:
+    """Leaves out the fields of log entries, ``strict`` of ``zip``, and namespaces, which have their own mutations."""
+    if isinstance(node, ast.Call) and _get_name(node.func) not in (*_LOG_METHODS, "zip"):
         for each in node.keywords:
             if each.arg is not None and not _is_namespace(each.value):
                 yield each, None
@@ -116,7 +116,7 @@ def _find_namespaces(node: ast.AST) -> Found:
     passed: Sequence[ast.expr] = ()
     match node:
         case ast.Call(func=function, args=arguments, keywords=keywords):
-            if _get_name(function) not in _LOG_METHODS:
+            if _get_name(function) not in (*_LOG_METHODS, "bool"):
                 passed = [*arguments, *(each.value for each in keywords)]
         case ast.Tuple(elts=elements, ctx=ast.Load()):
             passed = elements

@@ -20,6 +20,7 @@ from kube.apiserver.admission.plugins.chain import default_chain
 from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.local import LocalTransport
+from kube.apiserver.registry.context import RequestTelemetry
 from kube.apiserver.registry.rest import Registry, StatusResult
 from kube.apiserver.registry.store import RegistryStore
 from kube.apiserver.registry.strategy import RegistryStrategy
@@ -181,6 +182,8 @@ class Api(Server):
         chain = default_chain(self.stores, ALLOW_ALL, clock=clock, chance=SeededRandom(4))
         self.verbs = VerbDispatcher(self.registry, ALLOW_ALL, chain, clock=clock, chance=SeededRandom(3))
         self.warnings: list[str] = []
+        self.annotations: dict[str, tuple[str, str]] | None = None
+        """Receives the audit annotations, if a test sets it."""
         self.has_decoys = True
         self.created: dict[tuple[str, str, str], Any] = {}
 
@@ -203,7 +206,8 @@ class Api(Server):
         )
         self.warnings = []
         try:
-            result: Any = await self.verbs.call(request, user, self.warnings)
+            audit = None if self.annotations is None else RequestTelemetry(annotations=self.annotations)
+            result: Any = await self.verbs.call(request, user, self.warnings, observation=audit)
         except ApiError as error:
             if verb == "create" and error.code == 403 and self.has_decoys:
                 await self._check_refusal_of_init_containers(request, user)

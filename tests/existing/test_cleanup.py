@@ -1,6 +1,7 @@
 """What the guard does in particular situations, on virtual time."""
 
 import asyncio
+import json
 from contextlib import suppress
 
 import pytest
@@ -8,7 +9,8 @@ import pytest
 from kube.api.resources.builtin import BUILTIN
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.http.messages import HttpResponse
-from kube.existing import hazards
+from kube.existing import hazards, removal
+from kube.existing.upstream import FIELD_MANAGER
 from tests.cluster.harness import on_virtual_time
 from tests.existing.world import (
     APPLY,
@@ -379,3 +381,64 @@ async def test_a_successor_with_the_same_name_is_not_deleted():
         world.disturb = only_writes(replace_first)
         assert (await world.guard.end()).failures == []
         assert await world.list_names("secrets", "a") == {"x"}
+
+
+@on_virtual_time
+async def test_only_older_objects_that_a_write_selects_in_its_namespace_are_in_its_way():
+    labels = {"labels": {"app": "web"}}
+    template = {"metadata": labels, "spec": POD["spec"]}
+    adopter = build("ReplicationController", "web", spec={"selector": labels["labels"], "template": template})
+    async with open_world() as world:
+        await world.direct("POST", locate("pods", "b"), build("Pod", "old", labels, spec=POD["spec"]))
+        await world.direct("POST", locate("configmaps", "b"), build("ConfigMap", "web", labels))
+        await begin_with_settings(world)
+        await world.proxied("POST", locate("configmaps", "a"), build("ConfigMap", "web", labels))
+        await world.proxied("DELETE", f"{locate('configmaps', 'a')}?labelSelector=app%3Dweb")
+        assert await world.list_names("configmaps", "a") == {"settings"}
+        await world.proxied("POST", locate("replicationcontrollers", "a"), adopter)
+        with pytest.raises(ApiError, match="could take over"):
+            await world.proxied("POST", locate("replicationcontrollers", "b"), adopter)
+
+
+@on_virtual_time
+async def test_an_object_in_a_namespace_of_the_test_is_its_own_and_needs_no_undo():
+    async with open_world() as world:
+        await world.guard.begin({})
+        await world.proxied("POST", NAMESPACES, build("Namespace", "new"))
+        for namespace in ("new", "a"):
+            await world.direct("POST", locate("configmaps", namespace), build("ConfigMap", "c"))
+            await world.proxied("PATCH", locate("configmaps", namespace, "c"), {"data": {"a": "1"}})
+        assert [each.original.namespace for each in world.recorder.journals[0].changes.values()] == ["a"]
+
+
+@on_virtual_time
+async def test_each_patch_of_the_cleanup_conflicts_with_a_write_that_it_has_not_seen():
+    patches = []
+
+    async def record_patches(request, deliver):
+        if request.method == "PATCH":
+            patches.append(json.loads(await request.body())["metadata"])
+        return await deliver()
+
+    async with open_world() as world:
+        await begin_with_settings(world)
+        await world.proxied("PATCH", SETTINGS, {"data": {"mode": "test"}})
+        held = build("ConfigMap", "held", {"finalizers": ["example.com/hold"]})
+        await world.proxied("POST", locate("configmaps", "a"), held)
+        world.disturb = record_patches
+        await world.guard.end()
+    assert {key for each in patches for key in each} >= {"finalizers", "managedFields"}
+    assert all("resourceVersion" in each for each in patches)
+
+
+@on_virtual_time
+async def test_a_new_journal_has_no_secret_data_and_takes_the_cleanup_for_no_operator():
+    async with open_world() as world:
+        secret = await world.direct("POST", locate("secrets", "a"), build("Secret", "db", data={"a": "YQ=="}))
+        await world.guard.begin({})
+        [journal] = world.recorder.journals
+    assert "data" not in journal.before.items[secret["metadata"]["uid"]].tree
+    journal.added_finalizers.add("drop")
+    item = build_item("databases.example.com", "db", metadata={"managedFields": [{"manager": FIELD_MANAGER}]})
+    seconds = removal.find_finalizer_timeout("drop", item, journal, is_watched=False, has_controllers=True)
+    assert seconds == removal.ABANDONED_SECONDS

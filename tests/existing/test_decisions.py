@@ -4,10 +4,14 @@ import json
 import math
 
 import pytest
+from multidict import CIMultiDict
 
-from kube.existing import hazards, removal
-from kube.existing.bodies import decode_body, pin_version
+from kube.apiserver.endpoints.requestinfo import request_info
+from kube.apiserver.http.messages import HttpRequest
+from kube.existing import cleanup, hazards, removal
+from kube.existing.bodies import decode_body, decode_object, pin_version
 from kube.existing.changes import Change, JournaledWrite
+from kube.existing.client_write import ClientWrite
 from kube.existing.creations import Creation
 from kube.existing.journal import Journal
 from kube.existing.objects import CRDS, Inventory
@@ -42,6 +46,7 @@ CHANGES = {
     "a map that others fill too": ([(None, {"a": 1})], {"a": 1, "b": 2}, {"b": 2}, False),
     "an empty map": ([({}, {"a": 1})], {"a": 1}, {}, False),
     "a map in place of a number": ([(1, {"a": 1})], {"a": 1}, 1, False),
+    "another's map in place of a removed number": ([(1, None)], {"a": 1}, {"a": 1}, False),
     "a list that others extend": ([(["a"], ["a", "b"])], ["a", "b", "c"], ["a", "c"], False),
     "a removed element": ([(["a", "b"], ["a"])], ["a", "c"], ["a", "c", "b"], False),
     "an element that both edit": ([([{"a": 1}], [{"a": 2}])], [{"a": 3}], [{"a": 3}], True),
@@ -345,3 +350,24 @@ def test_a_write_gets_the_version_that_was_read_unless_it_has_one(body, pinned):
 )
 def test_a_body_that_cannot_be_read_is_left_to_the_server(body, content_type, tree):
     assert decode_body(body, content_type) == tree
+
+
+def test_a_response_that_is_no_object_counts_as_empty():
+    assert decode_object(b"[1]") == {}
+
+
+def test_an_object_in_another_namespace_is_no_replacement():
+    items = [build_item("pods", "web", namespace) for namespace in ("a", "b", "default")]
+    assert len(set(map(cleanup._identify, items))) == 3
+
+
+@pytest.mark.parametrize(
+    ("path", "is_pinned"),
+    [("/api/v1/namespaces/a/configmaps/a", True), ("/apis/node.k8s.io/v1/runtimeclasses/a", False)],
+)
+def test_an_update_gets_a_version_unless_the_server_demands_one_from_the_client(path, is_pinned):
+    request = HttpRequest("PUT", path, CIMultiDict({"Content-Type": "application/yaml"}))
+    write = ClientWrite.decode(request, request_info("PUT", path, {}), b"metadata: {name: a}", (), 0.0)
+    sent = write.for_version(build_item("configmaps", "a", metadata={"resourceVersion": "7"}))
+    assert sent.body["metadata"].get("resourceVersion") == ("7" if is_pinned else None)
+    assert sent.http.header("Content-Type") == ("application/json" if is_pinned else "application/yaml")

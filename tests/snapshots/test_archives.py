@@ -152,7 +152,9 @@ def test_a_value_that_troubleshoot_has_masked_is_a_string(load):
 def test_a_dump_of_some_namespaces_says_so_even_after_it_was_saved(load, files, namespaces, words):
     snapshot = load(FOLDER | files)
     assert any(words in note for note in snapshot.notes)
-    assert load(bytes(snapshot), "saved").contents.gaps.only_namespaces == namespaces
+    assert any(note.endswith("only the pods of: shop") for note in snapshot.notes) is bool(namespaces)
+    gaps = load(bytes(snapshot), "saved").contents.gaps
+    assert (gaps.only_namespaces, gaps.is_cluster_info) == (namespaces, "rcs.json" in files)
 
 
 def test_a_dump_that_is_too_large_for_memory_gets_a_message(load, monkeypatch):

@@ -11,7 +11,7 @@ from kube import Cluster, Snapshot, SnapshotError
 from kube.api.helpers.nodes import is_node_ready
 from kube.sdk import sources
 from kube.simulation import LoopClock, run
-from kube.snapshots.marks import ABSENT_OWNER, STAND_IN
+from kube.snapshots.marks import ABSENT_OWNER, LISTED_KINDS, STAND_IN
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "cluster-dump.yaml"
 WRITTEN = datetime.fromisoformat("2026-03-02T06:16:00Z").timestamp()
@@ -128,6 +128,7 @@ def test_nothing_stays_that_leads_to_a_real_server(load):
     assert [each["storage"] for each in definition["spec"]["versions"]] == [False, True]
     assert "10250" not in json.dumps(node)
     assert len(snapshot.notes) == 2
+    assert len(snapshot.contents.gaps.webhooks) == 2
 
 
 def test_nodes_that_are_not_ready_stay_off_and_missing_ones_are_added(load):
@@ -215,3 +216,34 @@ def test_what_every_cluster_creates_gets_no_stand_in(load):
     assert not [
         key for key in stored(load(needy)) if key.startswith(("serviceaccounts/", "priorityclasses/"))
     ]
+
+
+@pytest.mark.parametrize(("names", "stored_in"), [(["v1", "v2"], ["v2"]), ([], [])])
+def test_without_its_webhook_a_crd_is_stored_in_its_newest_version(load, names, stored_in):
+    spec = {"versions": [{"name": each} for each in names], "conversion": {"strategy": "Webhook"}}
+    crd = thing("apiextensions.k8s.io/v1", "CustomResourceDefinition", spec=spec)
+    found = stored(load(crd, thing("v1", "Namespace"))).values()
+    versions = [version for each in found for version in each.get("spec", {}).get("versions", ())]
+    assert [each["name"] for each in versions if each["storage"]] == stored_in
+
+
+def test_an_owner_of_a_removed_version_gets_the_stable_one(load):
+    owner = {"apiVersion": "extensions/v1beta1", "kind": "ReplicaSet", "name": "one", "uid": "ReplicaSet-one"}
+    replica_set = thing("extensions/v1beta1", "ReplicaSet", namespace="default")
+    found = stored(load(replica_set, pod(metadata={"ownerReferences": [owner]})))
+    assert found["pods/default/one"]["metadata"]["ownerReferences"] == [owner | {"apiVersion": "apps/v1"}]
+
+
+def test_autoscalers_are_switched_off_and_events_expire(load):
+    contents = load(
+        thing("autoscaling/v2", "HorizontalPodAutoscaler", namespace="shop"),
+        thing("v1", "Event", namespace="shop"),
+    ).contents
+    assert contents.settings.controllers == ("*", "-horizontalpodautoscaling")
+    assert len(contents.leases) == 1
+
+
+def test_only_the_listed_kinds_that_are_still_complete_count(tmp_path):
+    dump = {"apiVersion": "v1", "kind": "List", "items": [pod()], LISTED_KINDS: {"Pod": 1, "Secret": 1}}
+    (tmp_path / "dump").write_text(json.dumps(dump))
+    assert Snapshot.load(tmp_path / "dump").contents.gaps.listed_kinds == ("Pod",)

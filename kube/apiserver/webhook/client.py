@@ -245,7 +245,7 @@ class WebhookClient:
         try:
             yield
         except TimeoutError:
-            raise OutgoingRequestError(f"{subject}: {DEADLINE_EXCEEDED_MESSAGE}", timed_out=True) from None
+            raise OutgoingRequestError(f"{subject}: {DEADLINE_EXCEEDED_MESSAGE}") from None
         except InvalidTLSConfigError:
             raise
         except OutgoingRequestError as error:

@@ -17,10 +17,6 @@ _MAX_ERROR_BODY_BYTES: Final = 2048
 class OutgoingRequestError(Exception):
     """An external server did not return a usable response. The message gives the reason."""
 
-    def __init__(self, text: str, *, timed_out: bool = False) -> None:
-        super().__init__(text)
-        self.timed_out = timed_out
-
 
 class InvalidTLSConfigError(OutgoingRequestError):
     """The certificates of the target are unusable, so the request was not sent."""

@@ -13,6 +13,8 @@ from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.errors import ApiError, forbidden
 from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.admission.context import AdmissionContext
+from kube.apiserver.admission.plugins import chain as plugins_chain
+from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.storage.interface import ResourceEmptinessTracker
 from kube.base.chance import SeededRandom
 from kube.base.metrics import MAX_BUFFERED_OBSERVATIONS, Metrics
@@ -169,3 +171,24 @@ async def test_a_plugin_that_need_not_wait_returns_without_a_coroutine(ctx):
             return replace(ctx.object, data={"quick": ""})
 
     assert (await AdmissionChain([Quick("a", [])]).admit(ctx)).data == {"quick": ""}
+
+
+def test_only_the_plugins_of_a_resource_can_affect_its_admission():
+    plugin = Plugin("a", [], resources={("apps", "deployments")})
+    plugin.configured_by = tracker = ResourceEmptinessTracker()
+    chain = AdmissionChain([plugin])
+    assert chain.list_configuration_trackers("apps", "deployments") == [tracker]
+    assert chain.list_configuration_trackers("example.com", "deployments") == []
+    assert chain.list_configuration_trackers("apps", "replicasets") == []
+
+
+async def test_the_default_chain_measures_its_plugins_with_the_given_clock(api, monkeypatch):
+    metrics, times = Metrics(), itertools.count()
+    monkeypatch.setattr(plugins_chain, "get_time_function_for_metrics", lambda _: lambda: 100.0 * next(times))
+    chain = plugins_chain.default_chain(
+        api.stores, ALLOW_ALL, clock=api.clock, chance=SeededRandom(1), metrics=metrics
+    )
+    await chain.admit(
+        AdmissionContext(UserInfo(), ROW, 0.0, SeededRandom(1), namespace="default", object=ConfigMap())
+    )
+    assert re.search(r'_seconds_sum\{name="NamespaceLifecycle".* 100\.0', metrics.render().decode())

@@ -19,6 +19,7 @@ from kube.api.types.core_v1 import (
     NodeConfigSource,
     PersistentVolume,
     PersistentVolumeClaim,
+    PersistentVolumeClaimCondition,
     Pod,
     PodExtendedResourceClaimStatus,
     PodResourceClaimStatus,
@@ -30,14 +31,15 @@ from kube.api.types.policy_v1 import Eviction
 from kube.api.types.resource_v1 import ResourceSlice
 from kube.api.types.storage_v1 import CSIDriver, CSINode
 from kube.apimachinery.errors import ApiError, internal_error
-from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
+from kube.apimachinery.meta.v1 import ManagedFieldsEntry, ObjectMeta, OwnerReference
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.node_restriction import NodeRestriction
 from kube.apiserver.authentication.interface import build_node_user_info
-from kube.apiserver.authorization.interface import ALLOWED, NO_OPINION
+from kube.apiserver.authorization.interface import Attributes
 from kube.apiserver.storage.errors import StorageKeyNotFoundError
 from kube.base.chance import SeededRandom
 from tests.apiserver.admission.test_certificates import request as build_csr
+from tests.permissions import Permissions
 from tests.variants import vary
 
 TABLE = build_builtin_resource_table()
@@ -53,28 +55,34 @@ MIRROR = vary(
     POD, metadata={"annotations": {"kubernetes.io/config.mirror": "x"}, "owner_references": (OWNER,)}
 )
 CLAIM = PersistentVolumeClaim(metadata=META)
-RIGHT = ("request-serviceaccounts-podcertificate-signer", "example.com:granted", "n")
-
-
-class Rights:
-    def authorize(self, asked):
-        return ALLOWED if (asked.verb, asked.resource, asked.name) == RIGHT else NO_OPINION
+ON_ACCOUNT = {"user": build_node_user_info("n"), "api_version": "v1", "namespace": "ns", "name": "n"}
+RIGHTS = Permissions(
+    Attributes(verb="request-serviceaccounts-token-audience", resource="granted", **ON_ACCOUNT),
+    Attributes(
+        verb="request-serviceaccounts-podcertificate-signer",
+        api_group="certificates.k8s.io",
+        resource="example.com:granted",
+        **ON_ACCOUNT,
+    ),
+)
 
 
 def build_store(resource, objects):
     """Its cache is empty, and it fails to read the name `unreadable`."""
 
-    async def get(name):
+    async def get(key):
+        namespace, name = key
         if name == "unreadable":
             raise internal_error("the store is down")
         for each in objects:
-            if (each.kind, each.metadata.name) == (resource.kind, name):
+            is_there = not resource.namespaced or each.metadata.namespace == namespace
+            if is_there and (each.kind, each.metadata.name) == (resource.kind, name):
                 return SimpleNamespace(object=each)
         raise StorageKeyNotFoundError(name.encode())
 
     storage = SimpleNamespace(memoized_results={}, is_cache_populated=True, get_cached_entry={}.get, get=get)
     return SimpleNamespace(
-        resource=resource, storage=storage, storage_key_without_validation=lambda _, name: name
+        resource=resource, storage=storage, storage_key_without_validation=lambda *key: key
     )
 
 
@@ -97,7 +105,7 @@ async def check(refusal, request, new, old=None, *, stored=(), node="n", gates=N
         features=resolve_features(None, gates),
     )
     with pytest.raises(ApiError, match=refusal) if refusal else nullcontext():
-        if asyncio.iscoroutine(result := NodeRestriction(stores, Rights()).admit(ctx)):
+        if asyncio.iscoroutine(result := NodeRestriction(stores, RIGHTS).admit(ctx)):
             await result
 
 
@@ -110,6 +118,15 @@ def labelled(obj, *keys):
 
 
 CONFIGURED = vary(NODE, spec={"config_source": NodeConfigSource()})
+RESIZED = vary(
+    CLAIM,
+    metadata={"resource_version": "2", "managed_fields": (ManagedFieldsEntry(manager="kubelet"),)},
+    status={
+        "conditions": (PersistentVolumeClaimCondition(type="Resizing"),),
+        "allocated_resources": {"storage": "1"},
+        "allocated_resource_statuses": {"storage": "NodeResizeInProgress"},
+    },
+)
 SLICE = vary(ResourceSlice(), spec={"node_name": "m"})
 CSR = vary(build_csr(), spec={"signer_name": "kubernetes.io/kubelet-serving"})
 
@@ -134,6 +151,7 @@ CSR = vary(build_csr(), spec={"signer_name": "kubernetes.io/kubelet-serving"})
     ("DELETE nodes", None, NODE, ""),
     ("UPDATE persistentvolumeclaims", CLAIM, CLAIM, "may only update PVC status"),
     ("UPDATE persistentvolumeclaims/status", vary(CLAIM, status={"capacity": {"storage": "1"}}), CLAIM, ""),
+    ("UPDATE persistentvolumeclaims/status", RESIZED, CLAIM, ""),
     ("UPDATE persistentvolumeclaims/status", vary(CLAIM, status={"phase": "Lost"}), CLAIM, "not allowed to update fields"),
     ("CREATE serviceaccounts", ACCOUNT, None, ""),
     ("CREATE certificatesigningrequests", CSR, None, "CN=system:node:n"),
@@ -189,6 +207,7 @@ VOLUME = vary(PersistentVolume(metadata=META), spec={"csi": CSIPersistentVolumeS
     (token(), FOREIGN, "on a different node"),
     (token("va", "ult"), mounting({"csi": {"driver": "d"}}), "0 or 1 audiences"),
     (token("other"), mounting({"csi": {"driver": "d"}}), "system:node:n is not authorized"),
+    (token("granted"), POD, ""),
     (token("vault"), mounting({"csi": {"driver": "gone"}}, {"csi": {"driver": "d"}}), ""),
     (token("vault"), mounting({"csi": {"driver": "gone"}}), 'csidriver.storage.k8s.io "gone" not found'),
     (token("vault"), mounting({"csi": {"driver": "unreadable"}}), "the store is down"),
@@ -228,10 +247,10 @@ IDENTITY = PodCertificateRequestSpec(
         ({"node_name": "m"}, SIGNED, "not the requesting node"),
         ({"service_account_name": "m"}, SIGNED, "contains serviceAccountName"),
         ({"node_uid": "2"}, SIGNED, 'names node UID "2"'),
-        ({"pod_uid": "2"}, SIGNED, 'names pod UID "2"'),
+        ({"pod_uid": "2"}, SIGNED, 'for pod "ns/n" names pod UID "2"'),
         ({"service_account_uid": "2"}, SIGNED, 'names service account UID "2"'),
         ({}, FOREIGN, "is not running on node"),
-        ({}, MIRROR, "is a mirror pod"),
+        ({}, MIRROR, 'pod "ns/n" is a mirror pod'),
     ],
 )
 async def test_a_pod_certificate_names_a_pod_of_the_node_and_a_mounted_or_granted_signer(

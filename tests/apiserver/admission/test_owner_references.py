@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from kube.api.types.apps_v1 import Deployment
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError
@@ -13,6 +14,7 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.owner_references import OwnerReferencesPermissionEnforcement
 from kube.apiserver.authorization.interface import ALLOWED, NO_OPINION, Attributes, AuthorizationVerdict
 from kube.base.chance import SeededRandom
+from tests.permissions import Permissions
 
 OWNER = OwnerReference(api_version="apps/v1", kind="ReplicaSet", name="web", uid="1")
 BLOCKED = replace(OWNER, block_owner_deletion=True)
@@ -78,3 +80,30 @@ async def test_a_write_needs_exactly_these_rights(
 
 async def test_the_status_of_a_pod_is_exempt(table: Any) -> None:
     await write(table, [], [BLOCKED], subresource="status")
+
+
+async def test_the_permissions_name_the_group_the_version_and_the_subresource(table: Any) -> None:
+    user, owned = UserInfo(username="operator"), ObjectMeta(owner_references=(BLOCKED,))
+    ctx = AdmissionContext(
+        user,
+        table.get("apps", "v1", "deployments"),
+        0.0,
+        SeededRandom(1),
+        namespace="shop",
+        name="db",
+        subresource="status",
+        operation="UPDATE",
+        object=Deployment(metadata=owned),
+        old_object=Deployment(),
+    )
+    where = {"user": user, "api_group": "apps", "api_version": "v1", "namespace": "shop"}
+    delete = Attributes(verb="delete", resource="deployments", subresource="status", name="db", **where)
+    finalize = Attributes(
+        verb="update", resource="replicasets", subresource="finalizers", name="web", **where
+    )
+    anything = replace(finalize, api_group="*", api_version="*", resource="*", namespace="", name="*")
+    for needed in (Permissions(delete, finalize), Permissions(delete, anything)):
+        await OwnerReferencesPermissionEnforcement(table, needed).validate(ctx)
+        for permissions in needed.iter_neighbours():
+            with pytest.raises(ApiError, match="cannot set"):
+                await OwnerReferencesPermissionEnforcement(table, permissions).validate(ctx)

@@ -6,8 +6,8 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ed25519, padding, rsa
 from cryptography.hazmat.primitives.hashes import SHA256
 
-from kube.apiserver.authentication.oidc import _parse_unverified
 from kube.apiserver.authentication import jwt
+from kube.apiserver.authentication.oidc import _parse_unverified
 from kube.apiserver.authentication.public_keys import load_public_keys
 from kube.apiserver.authentication.service_account_claims import TokenIssuer
 from kube.apiserver.pki import CertificateAuthority, generate_token_signing_key

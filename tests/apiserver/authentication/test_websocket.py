@@ -29,7 +29,8 @@ def test_other_protocols_stay():
 
 
 @pytest.mark.parametrize(
-    "value", [f"{PREFIX}YQ", f"a,{PREFIX}YQ,{PREFIX}YQ", f"a,{PREFIX}Y", f"a,{PREFIX}_w", f"a,{PREFIX}YW!!!!Jj"]
+    "value",
+    [f"{PREFIX}YQ", f"a,{PREFIX}YQ,{PREFIX}YQ", f"a,{PREFIX}Y", f"a,{PREFIX}_w", f"a,{PREFIX}YW!!!!Jj"],
 )
 def test_tokens_that_cannot_be_read_are_refused(value):
     with pytest.raises(ApiError) as caught:

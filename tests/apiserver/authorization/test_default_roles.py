@@ -5,7 +5,6 @@ from collections import Counter
 import pytest
 from msgspec.structs import replace
 
-from kube.apiserver.authorization.policy import build_non_resource_rule, build_policy_rule
 from kube.api.releases.features import resolve_features
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.rbac_v1 import ClusterRole, PolicyRule, Subject
@@ -14,6 +13,7 @@ from kube.apiserver.authentication.interface import ANONYMOUS_USER, service_acco
 from kube.apiserver.authorization import default_roles
 from kube.apiserver.authorization.default_roles import aggregate_rules, default_rbac_objects, reconcile
 from kube.apiserver.authorization.interface import Attributes, Decision
+from kube.apiserver.authorization.policy import build_non_resource_rule, build_policy_rule
 from kube.apiserver.authorization.rbac import RbacPolicy
 from tests.variants import vary
 
@@ -50,7 +50,11 @@ def test_a_role_of_a_namespace_is_bound_there(by_name):
 
 
 def test_aggregated_roles_can_be_left_empty_for_their_controller():
-    empty = {each.metadata.name for each in default_rbac_objects(aggregated=False) if not getattr(each, "rules", True)}
+    empty = {
+        each.metadata.name
+        for each in default_rbac_objects(aggregated=False)
+        if not getattr(each, "rules", True)
+    }
     assert empty == {"admin", "edit", "view"}
 
 

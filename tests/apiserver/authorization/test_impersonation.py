@@ -51,7 +51,13 @@ def need_details(verb, group):
     ]
 
 
-DETAILS = [("Uid", "7"), ("Group", "dev"), ("Group", "qa"), ("Extra-x.org%2fa", "v"), ("Extra-x.org%2fa", "w")]
+DETAILS = [
+    ("Uid", "7"),
+    ("Group", "dev"),
+    ("Group", "qa"),
+    ("Extra-x.org%2fa", "v"),
+    ("Extra-x.org%2fa", "w"),
+]
 ONLY_KEYS = {"extra": {"authentication.kubernetes.io/associated-node-keys": (NODE_NAME, "pod")}}
 
 
@@ -87,7 +93,9 @@ async def test_a_client_in_the_process_needs_the_same_permissions():
 
     async def scale(permissions):
         instance = SimpleNamespace(authorizer=permissions, options=SimpleNamespace(features=LATEST))
-        backend = ImpersonatingBackend(SimpleNamespace(call=call), SimpleNamespace(instance=instance), "ada", ())
+        backend = ImpersonatingBackend(
+            SimpleNamespace(call=call), SimpleNamespace(instance=instance), "ada", ()
+        )
         return await backend.call(request, AGENT)
 
     resource = build_builtin_resource_table().get("apps", "v1", "deployments")

@@ -174,7 +174,8 @@ async def test_a_gate_decides_whether_selectors_are_sent(webhook, is_on):
 
     webhook.answers["jane"] = {"allowed": True}
     await authorize_or_raise(
-        build(), Attributes(user=JANE, verb="list", resource="pods", label_selector="a=b", field_selector="c=d")
+        build(),
+        Attributes(user=JANE, verb="list", resource="pods", label_selector="a=b", field_selector="c=d"),
     )
     assert (b"labelSelector" in webhook.received[0].body) == is_on
     assert (b"fieldSelector" in webhook.received[0].body) == is_on

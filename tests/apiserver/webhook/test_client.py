@@ -187,9 +187,8 @@ async def _flood(_: Received) -> bytes:
 async def test_a_faulty_server_raises_a_request_error(handler: Any, text: str, client: WebhookClient) -> None:
     async with serve(handler) as server:
         target = Target(url=server.url, trust=TlsConfig(ca=server.ca))
-        with pytest.raises(OutgoingRequestError, match=text) as caught:
+        with pytest.raises(OutgoingRequestError, match=text):
             await client.request(target, "POST", seconds=0.3 if handler is _hang else 5, limit=1000)
-        assert caught.value.timed_out == (handler is _hang)
 
 
 async def test_a_request_in_flight_is_unanswered_only_once_it_is_overdue(

@@ -8,7 +8,6 @@ import pytest
 from memory_api import MemoryApi
 from msgspec.structs import replace
 
-from kube.client.leaderelection.observer import LeaseObserver
 from kube.api.types.coordination_v1 import Lease, LeaseSpec
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery import errors
@@ -17,6 +16,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, LoopClock
 from kube.client.leaderelection.candidate import ElectionConfig, LeaseCandidateState
 from kube.client.leaderelection.elector import LeaderElector, LeaderGatedTransport
+from kube.client.leaderelection.observer import LeaseObserver
 from kube.sdk.client import Client
 from tests.clock import FakeClock
 from tests.leftovers import leaving_nothing

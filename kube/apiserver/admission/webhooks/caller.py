@@ -112,9 +112,7 @@ class WebhookCaller:
         except InvalidTLSConfigError as error:
             raise InvalidTLSConfigError(f"could not get REST client: {error}") from None
         except OutgoingRequestError as error:
-            raise OutgoingRequestError(
-                f"failed to call webhook: {error}", timed_out=error.timed_out
-            ) from None
+            raise OutgoingRequestError(f"failed to call webhook: {error}") from None
         if not 200 <= response.status <= 206:
             found = error_from_response(response.status, "POST", response.headers, response.body)
             raise OutgoingRequestError(f"failed to call webhook: {found}")

@@ -15,7 +15,7 @@ from kube.api.types.admissionregistration_v1 import (
     Mutation,
     NamedRuleWithOperations,
 )
-from kube.api.types.core_v1 import ConfigMap
+from kube.api.types.core_v1 import ConfigMap, Namespace
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 
@@ -131,3 +131,18 @@ async def test_a_mutation_that_cannot_be_applied_refuses(
 async def test_a_policy_may_ignore_its_failures(webhooks: Any, bind: Any) -> None:
     await bind(apply("Object{data: object.nothing}"), failure_policy="Ignore")
     assert (await webhooks.api.create(config(a="1"))).data == {"a": "1"}
+
+
+async def test_a_mutation_sees_the_namespace_of_the_request(webhooks: Any, bind: Any) -> None:
+    await webhooks.api.create(Namespace(metadata=ObjectMeta(name="shop")))
+    await bind(apply('Object{data: {"in": namespaceObject.metadata.name}}'))
+    made = await webhooks.api.create(ConfigMap(metadata=ObjectMeta(name="c")), namespace="shop")
+    assert made.data == {"in": "shop"}
+
+
+async def test_each_failed_policy_is_a_cause_of_the_denial(webhooks: Any, bind: Any) -> None:
+    for name in "pq":
+        await bind(apply('Object{data: {"a": object.data.absent}}'), name=name)
+    with pytest.raises(ApiError) as caught:
+        await webhooks.api.create(config(a="1"))
+    assert [each.message.split()[1] for each in caught.value.causes] == ["'p'", "'q'"]

@@ -23,7 +23,8 @@ from kube.api.types.admissionregistration_v1 import (
 )
 from kube.api.types.core_v1 import ConfigMap, Namespace, Secret
 from kube.apimachinery.errors import ApiError
-from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
+from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta, OwnerReference
+from kube.apiserver.admission.policies.validator import CompiledValidatingPolicy
 from kube.cel.environment import Program
 
 RULE = NamedRuleWithOperations(
@@ -224,3 +225,39 @@ async def test_the_loop_keeps_running_during_long_expressions_that_call_no_autho
     assert (await webhooks.api.create(config(**{f"k{i}": "" for i in range(250)}))).metadata.uid
     assert costs[goes_on] > 250 * 250
     assert costs[not goes_on] == 0
+
+
+async def test_a_policy_sees_the_parameters_and_the_namespace_of_the_request(
+    webhooks: Any, bind: Any
+) -> None:
+    api, owner = webhooks.api, OwnerReference(api_version="v1", kind="Node", name="n", uid="1")
+    for name in ("shop", "third"):
+        await api.create(
+            Namespace(metadata=ObjectMeta(name=name, owner_references=(owner,))), field_manager="me"
+        )
+    for name in ("default", "shop", "third"):
+        await api.create(config("limits", name, owner=name), namespace=name)
+    await bind(
+        "params.data.owner == 'shop' && namespaceObject.metadata.name == 'shop'",
+        "!has(dyn(namespaceObject.metadata).managedFields) && !has(dyn(namespaceObject.metadata).ownerReferences)",
+        param_kind=ParamKind(api_version="v1", kind="ConfigMap"),
+        binding={"param_ref": ParamRef(name="limits", parameter_not_found_action="Deny")},
+    )
+    await api.create(config("a", "shop"), namespace="shop")
+    assert "failed expression: params" in await denied(api, config("a", "third"))
+
+
+async def test_the_audit_annotation_says_which_expression_has_failed(webhooks: Any, bind: Any) -> None:
+    await bind("true", "object.absent == 1", binding={"validation_actions": ("Audit",)})
+    webhooks.api.annotations = audit = {}
+    await webhooks.api.create(config())
+    text, _ = audit["validation.policy.admission.k8s.io/validation_failure"]
+    assert text.endswith('"policy":"p","binding":"p-b","expressionIndex":1,"validationActions":["Audit"]}]')
+
+
+def test_a_message_expression_cannot_ask_the_authorizer() -> None:
+    validation = Validation(
+        expression="false", message_expression="authorizer.path('/').check('get').reason()"
+    )
+    policy = ValidatingAdmissionPolicy(spec=ValidatingAdmissionPolicySpec(validations=(validation,)))
+    assert not CompiledValidatingPolicy(policy).uses_authorizer

@@ -3,12 +3,13 @@
 import asyncio
 import base64
 import json
+from contextlib import nullcontext
 from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
-from kube.api.types.admissionregistration_v1 import RuleWithOperations, WebhookClientConfig
+from kube.api.types.admissionregistration_v1 import MatchCondition, RuleWithOperations, WebhookClientConfig
 from kube.api.types.autoscaling_v2 import (
     CrossVersionObjectReference,
     HorizontalPodAutoscaler,
@@ -17,6 +18,7 @@ from kube.api.types.autoscaling_v2 import (
 from kube.api.types.core_v1 import ConfigMap, Namespace
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
+from kube.apiserver.admission.webhooks import caller
 from tests.apiserver.webhook.servers import answer
 
 
@@ -236,3 +238,50 @@ async def test_calls_are_counted_by_name(webhooks: Any) -> None:
     await webhooks.api.create(config())
     labels = 'code="200",name="v.example.com",operation="CREATE",rejected="false",type="validating"'
     assert f"apiserver_admission_webhook_request_total{{{labels}}} 1.0" in webhooks.metrics.render().decode()
+
+
+async def test_a_webhook_learns_its_timeout_and_its_patch_is_audited(webhooks: Any) -> None:
+    await webhooks.mutating("/m", adds("a", "1"), timeout_seconds=25)
+    webhooks.api.annotations = audit = {}
+    await webhooks.api.create(config())
+    [received] = webhooks.server.received
+    assert (received.target, received.headers["content-type"]) == ("/m?timeout=25s", "application/json")
+    names, operations = (
+        '"configuration":"m","webhook":"m.example.com"',
+        '[{"op":"add","path":"/data","value":{"a":"1"}}]',
+    )
+    assert audit == {
+        "mutation.webhook.admission.k8s.io/round_0_index_0": (f'{{{names},"mutated":true}}', "Metadata"),
+        "patch.webhook.admission.k8s.io/round_0_index_0": (
+            f'{{{names},"patch":{operations},"patchType":"JSONPatch"}}',
+            "Request",
+        ),
+    }
+
+
+async def test_a_response_above_the_limit_is_a_failure(webhooks: Any, monkeypatch: Any) -> None:
+    monkeypatch.setattr(caller, "MAX_BYTES", 1000)
+    await webhooks.validating("/v", answers(warnings=["x" * 1000]))
+    with pytest.raises(ApiError, match="failed calling webhook"):
+        await webhooks.api.create(config())
+
+
+@pytest.mark.parametrize("policy", ["Fail", "Ignore"])
+async def test_the_failure_policy_decides_if_a_condition_fails(webhooks: Any, policy: str) -> None:
+    conditions = (MatchCondition(name="c", expression="object.data.absent == 'a'"),)
+    await webhooks.validating("/v", match_conditions=conditions, failure_policy=policy)
+    with pytest.raises(ApiError, match="no such key") if policy == "Fail" else nullcontext():
+        await webhooks.api.create(config(a="1"))
+    assert not webhooks.requests
+
+
+async def test_the_first_webhook_s_denial_is_reported_although_another_is_faster(webhooks: Any) -> None:
+    async def deny_late(_: Any) -> Any:
+        while b'name="b.example.com"' not in webhooks.metrics.render():
+            await asyncio.sleep(0.001)
+        return {"allowed": False}
+
+    await webhooks.validating("/a", deny_late)
+    await webhooks.validating("/b", answers(allowed=False))
+    with pytest.raises(ApiError, match=r'"a\.example\.com" denied'):
+        await webhooks.api.create(config())
