@@ -29,6 +29,11 @@ NAMESPACE_TERMINATING = forbidden("objects", "any", "no").with_causes(
 )
 
 
+def in_shop(*objects):
+    """Moves the objects out of ``default``, where a request that has lost its namespace would go too."""
+    return [vary(each, metadata={"namespace": each.metadata.namespace and "shop"}) for each in objects]
+
+
 class Stepper:
     def __init__(self, controller, *cached, responses=None, resources=None):
         """``controller`` is a name or a factory. ``responses`` maps a request, such as ``get pods/web``, to an object
@@ -38,17 +43,21 @@ class Stepper:
         self.responses = dict(responses or {})
         self.written = None
         """The object or patch of the latest write."""
+        self.requests = []
+        self.events = []
+        """The object and the message of each."""
+        self.metrics = Metrics()
         self._actions = []
-        self._client = TypedClient(self, resources=resources)
+        self.client = TypedClient(self, resources=resources)
         self._caches = defaultdict(Indexer)
         self._handlers = defaultdict(list)
         environment = SimpleNamespace(
-            client=self._client,
+            client=self.client,
             listers=self,
             recorder=self,
             now=self.clock.now,
             monotonic=self.clock.monotonic,
-            metrics=Metrics(),
+            metrics=self.metrics,
             rng=SeededRandom(1),
             rest=partial(asyncio.sleep, 0),
             gather=lambda calls: asyncio.gather(*(call() for call in calls), return_exceptions=True),
@@ -57,7 +66,7 @@ class Stepper:
         self.controller = INITIALIZERS.get(controller, controller)(environment)
         for watch in self.controller.watches():
             if watch.keys:
-                self._handlers[self._client.resource(watch.kind).gvr].append(watch.keys)
+                self._handlers[self.client.resource(watch.kind).gvr].append(watch.keys)
             for name, function in watch.indexes.items():
                 self.lister(watch.kind).add_index(name, function)
         for obj in cached:
@@ -82,19 +91,32 @@ class Stepper:
         actions, self._actions = self._actions, []
         return ", ".join(each for each in actions if not each.startswith(without))
 
+    @property
+    def namespaces(self):
+        """Those of the requests for namespaced resources."""
+        return {each.namespace for each in self.requests if each.resource.namespaced}
+
+    @property
+    def deleted_uids(self):
+        """The UID that each deletion has required, or None."""
+        options = [each.options.delete for each in self.requests if each.verb == "delete"]
+        return [each and each.preconditions and each.preconditions.uid for each in options]
+
     def _notify(self, kind, changes):
-        handlers = self._handlers[self._client.resource(kind).gvr]
+        handlers = self._handlers[self.client.resource(kind).gvr]
         return [key for change in changes for handler in handlers for key in handler(*change)]
 
     # The controller's listers, recorder and transport
 
     def lister(self, kind):
-        return self._caches[self._client.resource(kind).gvr]
+        return self._caches[self.client.resource(kind).gvr]
 
-    def event(self, _obj, _type, reason, _message):
+    def event(self, obj, _type, reason, message):
+        self.events.append((obj, message))
         self._actions.append(reason)
 
     async def call(self, request):
+        self.requests.append(request)
         path = "/".join(filter(None, (request.resource.plural, request.name, request.subresource)))
         action = f"{request.verb} {path}"
         policy = request.options.delete and request.options.delete.propagation_policy
@@ -110,7 +132,7 @@ class Stepper:
             case "get":
                 return cache.get(request.namespace, request.name) or NOT_FOUND
             case "list":
-                return cache.list()
+                return cache.list(namespace=request.namespace or None)
             case "patch":
                 self.written = json.loads(body.data)
             case "create" | "update":

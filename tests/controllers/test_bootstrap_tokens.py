@@ -77,3 +77,14 @@ def test_no_other_config_map_is_signed():
     assert (
         Stepper("bootstrapsigner", token("aaaaaa")).put(vary(INFO, metadata={"namespace": "default"})) == []
     )
+
+
+async def test_a_token_with_bytes_that_are_no_text_stops_neither_controller():
+    good = token("aaaaaa")
+    odd = [vary(good, data=good.data | {key: b"\xff"}, metadata={"uid": key}) for key in ("token-id", "token-secret", "expiration")]
+    signers = [Stepper("bootstrapsigner", INFO, each) for each in odd]
+    signed = [await each.reconcile("kube-public/cluster-info") for each in signers]
+    assert signed == ["", "update configmaps/cluster-info", ""]
+    cleaner = Stepper("tokencleaner", odd[-1])
+    await cleaner.reconcile("kube-system/bootstrap-token-aaaaaa")
+    assert cleaner.deleted_uids == ["expiration"]

@@ -4,13 +4,14 @@ import pytest
 from msgspec.structs import replace
 from objects import meta
 from services import service, terminating
-from stepping import Stepper
+from stepping import Stepper, in_shop
 
 from kube.api.types.core_v1 import (
     EndpointAddress,
     EndpointPort,
     Endpoints,
     EndpointSubset,
+    ObjectReference,
     Service,
     ServicePort,
     ServiceSpec,
@@ -118,3 +119,23 @@ async def test_a_change_of_the_endpoints_causes_only_the_necessary_writes(change
 
 async def test_endpoints_without_a_service_are_not_mirrored():
     assert await Stepper("endpointslicemirroring", ENDPOINTS).reconcile("default/web") == ""
+
+
+async def test_a_slice_has_the_details_of_its_endpoints():
+    first = EndpointAddress(ip="fd00::1", hostname="a", node_name="n", target_ref=ObjectReference(uid="1"))
+    addresses = (first, vary(first, ip="fd00:0::1", hostname="b"), vary(first, target_ref={"uid": "2"}))
+    port = EndpointPort(name="dns", port=53, protocol="UDP", app_protocol="x")
+    subsets = (EndpointSubset(addresses=addresses, ports=(port,)),)
+    endpoints = vary(ENDPOINTS, metadata={"annotations": {"a": "b"}, "uid": "7"}, subsets=subsets)
+    stepper = Stepper("endpointslicemirroring", *in_shop(MANUAL, endpoints))
+    assert await stepper.reconcile("shop/web") == CREATE
+    made = stepper.written
+    assert (made.metadata.namespace, made.metadata.annotations) == ("shop", {"a": "b"})
+    assert [each.uid for each in made.metadata.owner_references] == ["7"]
+    assert [(each.name, each.protocol, each.app_protocol) for each in made.ports] == [("dns", "UDP", "x")]
+    members = sorted((each.hostname, each.node_name, each.target_ref.uid) for each in made.endpoints)
+    assert members == [("a", "n", "1"), ("a", "n", "2"), ("b", "n", "1")]
+    stepper.put(made)
+    stepper.put(*in_shop(vary(endpoints, subsets=(subset("fd00::1"),))))
+    assert await stepper.reconcile("shop/web") == UPDATE
+    assert stepper.written.metadata.generate_name == ""

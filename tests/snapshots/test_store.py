@@ -39,7 +39,7 @@ async def test_a_restored_store_has_committed_its_snapshot_and_takes_any_key():
     contents = snapshots.SnapshotContents(
         revision=3, keys=(snapshots.KeyValue(b"/registry/\xff", b"a", 2, 2, 1, 0),)
     )
-    snapshots.restore_snapshot_into_store(store, contents, ENCRYPTION, SeededRandom(2))
-    [replica] = store.all_replicas()
+    snapshots.restore_snapshot_into_store(store.front, contents, ENCRYPTION, SeededRandom(2))
+    [replica] = store.front.all_replicas()
     state, _ = replica.storage.initial_state()
     assert (state.term, state.commit) == (1, 1)

@@ -189,7 +189,6 @@ class CronJobController:
             cron_job, recent.time, recent.missed, progress
         ):
             progress.last_schedule = time_from_unix_seconds(recent.time.timestamp())
-            cron_job = replace(cron_job, status=progress.to_status())
         return seconds_until_next_run(cron_job, schedule, now)
 
     def _parse_schedule(self, cron_job: CronJob) -> Schedule | None:

@@ -5,12 +5,14 @@ from functools import partial
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
+import pytest
+
 from kube import Cluster
 from kube.base.clock import LoopClock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.cluster.membership.peers import PeerMonitor
 from kube.cluster.membership.restart import RestartCleanup
-from kube.cluster.ownership.control_planes import CONTROL_PLANES_KEY, NODE_KEY_PREFIX, ControlPlaneRegistry
+from kube.cluster.ownership.control_planes import IN_STORE_PROCESS, CONTROL_PLANES_KEY, NODE_KEY_PREFIX, ControlPlaneRegistry
 from tests.cluster.harness import (
     EPOCH,
     build_node,
@@ -79,3 +81,22 @@ async def test_a_control_plane_whose_store_stops_with_it_does_not_announce_its_s
         await cluster.store.watch(NODE_KEY_PREFIX, prefix=True, sink=lambda batch: nodes.extend(batch.events))
     mark_stopped.assert_not_called()
     assert not any(b"Unknown" in each.kv.value for each in nodes)
+
+
+@pytest.mark.parametrize(("place", "evict"), [(IN_STORE_PROCESS, True), ("elsewhere", False)])
+@on_virtual_time
+async def test_only_the_pods_of_a_moved_store_are_evicted_and_only_until_their_peer_returns(place, evict):
+    checks, retire = [], AsyncMock()
+
+    def create_cleanup(may_write):
+        checks.append(may_write)
+        return SimpleNamespace(retire=retire)
+
+    async with open_virtual_store(leaves_leases=True) as store:
+        own, peer = await register(store, "own"), await register(store, "peer", place)
+        await peer.mark_stopped()
+        await PeerMonitor(own, SimpleNamespace(configs=["node-0"]), create_cleanup).retire_absent_peers()
+        assert retire.await_args.kwargs == {"evict": evict}
+        assert await checks[0]()
+        await register(store, "returned", place)
+        assert not await checks[0]()

@@ -26,6 +26,7 @@ from tests.cluster.harness import (
     owned_by,
 )
 from tests.cluster.ownership.test_control_planes import register
+from tests.variants import vary
 
 CONTROLLERS = {"nodelifecycle", "kwok", "disruption", "replicaset", "deployment"}
 POD = build_running_pod("pod", "n")
@@ -229,3 +230,16 @@ async def test_the_absence_of_a_peer_is_confirmed_only_before_writes():
     api, client = create_api(SIMULATED)
     await RestartCleanup(client, CONTROLLERS, 0, lambda: None, may_write).retire(["n"], evict=False)
     assert all([*writes[1:], list_writes(api)])
+
+
+@on_virtual_time
+async def test_an_eviction_deletes_at_once_only_the_pod_that_it_has_seen():
+    api, client = create_api(SIMULATED)
+    for namespace, node in (("default", "other"), ("shop", "n"), ("third", "other")):
+        api.put(vary(REPLICA, metadata={"namespace": namespace}, spec={"node_name": node}))
+    uid = (await client.get(type(REPLICA), "pod", namespace="shop")).metadata.uid
+    await RestartCleanup(client, CONTROLLERS, 0, lambda: None).retire(["n"], evict=True)
+    [deletion] = [each for each in api.requests if each.verb == "delete"]
+    options = deletion.options.delete
+    assert (deletion.namespace, options.preconditions.uid, options.grace_period_seconds) == ("shop", uid, 0)
+    assert [each.effect for each in (await client.get(Node, "n")).spec.taints] == ["NoSchedule"]

@@ -97,6 +97,8 @@ async def test_an_expired_certificate_counts_only_with_a_dated_approval(kind, up
 async def test_a_pod_certificate_request_is_deleted_after_15_minutes(age, action):
     created = time_from_unix_seconds(1_700_000_000 - age)
     request = PodCertificateRequest(
-        metadata=ObjectMeta(name="a", namespace="default", creation_timestamp=created)
+        metadata=ObjectMeta(name="a", namespace="default", uid="1", creation_timestamp=created)
     )
-    assert (await Stepper("podcertificaterequest-cleaner", request).reconcile("default/a")).startswith(action)
+    stepper = Stepper("podcertificaterequest-cleaner", request)
+    assert (await stepper.reconcile("default/a")).startswith(action)
+    assert stepper.deleted_uids == (["1"] if action == "delete" else [])

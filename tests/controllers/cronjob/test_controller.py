@@ -3,7 +3,7 @@
 import pytest
 from objects import meta
 from services import terminating
-from stepping import FAILURE, NAMESPACE_TERMINATING, NOT_FOUND, Stepper
+from stepping import FAILURE, NAMESPACE_TERMINATING, NOT_FOUND, Stepper, in_shop
 
 from kube.api.types.batch_v1 import Job, JobCondition
 from kube.api.types.core_v1 import ObjectReference
@@ -61,3 +61,17 @@ async def test_a_schedule_that_never_fires_sets_no_timer():
     assert stepper.put(vary(DUE, spec={"schedule": "0 0 30 2 *"})) == []
     assert await stepper.reconcile(KEY) == "InvalidSchedule"
     assert stepper.remove(DUE) == [KEY]
+
+
+async def test_jobs_are_read_and_created_in_the_namespace_of_the_cron_job():
+    active = (ObjectReference(namespace="shop", name="old", uid="2"),)
+    cached = vary(DUE, spec={"job_template": {"metadata": {"labels": {"a": "b"}}}}, status={"active": active})
+    stepper = Stepper("cronjob", *in_shop(cached), responses={**EXISTS, f"get jobs/{NAME}": JOB})
+    assert (await stepper.reconcile("shop/tick")).count("get jobs/") == 2
+    assert stepper.namespaces == {"shop"}
+    assert [each.body.metadata.labels for each in stepper.requests if each.verb == "create"] == [{"a": "b"}]
+
+
+async def test_after_the_clock_was_set_back_the_next_run_counts_from_now():
+    stepper = Stepper("cronjob", vary(DUE, status={"last_schedule_time": "2030-01-01T00:00:00Z"}))
+    assert await stepper.reconcile(KEY) == f"ClockSetBack, {STATUS}, requeue 40.1"

@@ -2,8 +2,9 @@
 
 import pytest
 from services import pod, terminating
-from stepping import FAILURE, Stepper
+from stepping import FAILURE, Stepper, in_shop
 
+from kube.controllers.daemonset import controller
 from kube.apimachinery.errors import already_exists
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import LabelSelector
@@ -133,3 +134,28 @@ async def test_a_set_without_a_template_generation_gives_its_pods_no_such_label(
 async def test_a_relabelled_pod_is_released_once():
     stepper = start(daemon("a"), vary(daemon("b"), metadata={"labels": {}}))
     assert await stepper.reconcile(KEY, without=STATUS) == "patch pods/b"
+
+
+async def test_the_pods_of_a_duplicate_revision_are_relabelled_in_their_namespace():
+    twin = vary(REVISION, revision=1, metadata={"name": "twin", "labels": {"app": "web", HASH_LABEL: "twin"}})
+    stepper = Stepper("daemonset", *in_shop(SET, REVISION, twin, node(), daemon("a", "twin", phase="Succeeded")))
+    assert (await stepper.reconcile("shop/web")).startswith("patch pods/a, delete controllerrevisions/twin")
+    assert stepper.namespaces == {"shop"}
+    assert "daemon pod shop/a on node n1" in stepper.events[0][1]
+
+
+async def test_a_set_with_more_pods_to_create_does_not_pause(monkeypatch):
+    monkeypatch.setattr(controller, "BURST", 1)
+    stepper = start(*(node(f"n{number}") for number in range(50)))
+    await stepper.reconcile(KEY)
+    assert (await stepper.reconcile(KEY)).startswith("create pods")
+
+
+async def test_a_revision_has_the_annotations_of_its_set_and_a_taken_name_counts_as_a_collision():
+    annotated = vary(SET, metadata={"annotations": {"kubernetes.io/change-cause": "why"}})
+    taken = vary(REVISION, metadata={"owner_references": (), "labels": {}})
+    responses = {"create controllerrevisions": already_exists("controllerrevisions", "web")}
+    stepper = Stepper("daemonset", REVISION, *in_shop(annotated, taken), responses=responses)
+    await stepper.reconcile("shop/web")
+    assert stepper.requests[0].body.metadata.annotations == annotated.metadata.annotations
+    assert (stepper.namespaces, stepper.written.status.collision_count) == ({"shop"}, 1)

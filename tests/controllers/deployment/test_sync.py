@@ -2,9 +2,10 @@
 
 import pytest
 from objects import template
-from services import terminating
-from stepping import FAILURE, NAMESPACE_TERMINATING, Stepper
+from services import pod, terminating
+from stepping import FAILURE, NAMESPACE_TERMINATING, Stepper, in_shop
 
+from kube.apimachinery.meta.accessor import owner_reference
 from kube.api.types.apps_v1 import DeploymentStatus, DeploymentStrategy
 from kube.apimachinery.errors import already_exists
 from kube.controllers.deployment.revisions import build_replica_set
@@ -51,6 +52,7 @@ def scaled(name):
     ([vary(RECREATE, spec={"paused": True}), old(2, "a"), old(2, "b")], "update replicasets/a, update replicasets/b"),
     ([RECREATE, vary(old(2), status={"replicas": 0})], scaled("old")),
     ([RECREATE, new(2)], ""),
+    ([vary(RECREATE, status=COMPLETE), old(0), vary(pod("a"), metadata={"owner_references": (owner_reference(old(0)),)})], ""),
 ])  # fmt: skip
 async def test_only_the_next_step_is_taken(cached, actions):
     assert await Stepper("deployment", *cached).reconcile(KEY, without=STATUS) == actions
@@ -90,3 +92,36 @@ async def test_a_new_replica_set_is_reported_as_progress_only_with_a_deadline(de
         spec={"progress_deadline_seconds": deadline},
     )
     assert (await Stepper("deployment", cached).reconcile(KEY)).count(STATUS) == writes
+
+
+@pytest.mark.parametrize("sets", [[], [new(2)]])
+async def test_the_new_replica_set_gets_min_ready_seconds(sets):
+    stepper = Stepper("deployment", vary(ROLLING, spec={"min_ready_seconds": 5}), *sets)
+    await stepper.reconcile(KEY)
+    assert stepper.requests[0].body.spec.min_ready_seconds == 5
+
+
+async def test_a_deployment_that_is_being_deleted_still_counts_its_pods():
+    stepper = Stepper("deployment", terminating(ROLLING), new(2))
+    await stepper.reconcile(KEY)
+    assert stepper.written.status.available_replicas == 2
+
+
+@pytest.mark.parametrize(
+    ("sets", "error", "reason", "revision"),
+    [([new(2)], None, "FoundNewReplicaSet", "2"), ([], None, "NewReplicaSetCreated", "1"), ([], FAILURE, "ReplicaSetCreateError", None)],
+)
+async def test_the_first_status_says_what_became_of_the_new_replica_set(sets, error, reason, revision):
+    cached = vary(ROLLING, spec={"progress_deadline_seconds": 600})
+    stepper = Stepper("deployment", cached, *sets, responses={"create replicasets": error})
+    await stepper.reconcile(KEY)
+    first = next(each.body for each in stepper.requests if each.subresource == "status")
+    assert [each.reason for each in first.status.conditions] == [reason]
+    assert first.metadata.annotations.get("deployment.kubernetes.io/revision") == revision
+
+
+async def test_a_name_that_is_taken_in_the_namespace_counts_as_a_collision():
+    taken = vary(WANTED, metadata={"owner_references": (), "labels": {}})
+    stepper = Stepper("deployment", WANTED, *in_shop(ROLLING, taken), responses={"create replicasets": EXISTS})
+    assert await stepper.reconcile("shop/web", without=("create", "get")) == f"{STATUS}, retry"
+    assert (stepper.namespaces, stepper.written.status.collision_count) == ({"shop"}, 1)

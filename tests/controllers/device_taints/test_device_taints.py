@@ -4,6 +4,7 @@ from functools import partial
 
 import pytest
 from msgspec.structs import replace
+from stepping import Stepper
 
 from kube.api.types.core_v1 import (
     Binding,
@@ -40,6 +41,7 @@ from kube.api.types.resource_v1 import (
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
 from kube.controllers.device_taints.progress import EvictionCounts, build_eviction_condition
+from tests.variants import vary
 
 DRIVER = "gpu.example.com"
 
@@ -196,3 +198,14 @@ def test_the_condition_of_a_rule_is_upstreams(effect, pending, evicted, reason, 
     found = build_eviction_condition(rule(effect), EvictionCounts(pending, evicted, published=2, allocated=1))
     assert (found.reason, found.message) == (reason, message)
     assert found.status == ("True" if reason == "PodsPendingEviction" else "False")
+
+
+async def test_a_rule_without_effect_counts_the_pods_that_it_would_evict_and_writes_that_once(cluster):
+    await a_user(cluster, "gpu-0")
+    cached = [await cluster.client.get(kind, "gpu-0", namespace="default") for kind in (Pod, ResourceClaim)]
+    stepper = Stepper("device-taint-eviction", vary(rule("None"), metadata={"generation": 1}), gpus(), *cached)
+    assert await stepper.reconcile("rule") == "update devicetaintrules/rule/status"
+    assert "1 pod would be evicted" in stepper.written.status.conditions[0].message
+    stepper.put(stepper.written)
+    stepper.clock.advance(3600)
+    assert await stepper.reconcile("rule") == ""

@@ -1,13 +1,15 @@
 """Nodes and their pods are marked only after real silence, and only once."""
 
+import re
 from functools import partial
 
 import pytest
 from services import pod
-from stepping import CONFLICT, FAILURE, NOT_FOUND, Stepper
+from stepping import CONFLICT, FAILURE, NOT_FOUND, Stepper, in_shop
 
+from kube.controllers.nodelifecycle.pods import evict_pod
 from kube.api.types.coordination_v1 import Lease, LeaseSpec
-from kube.api.types.core_v1 import Node, Taint
+from kube.api.types.core_v1 import Node, ObjectReference, Taint
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.nodelifecycle.controller import NodeLifecycleConfig, NodeLifecycleController
 from kube.controllers.nodelifecycle.roster import EXCLUDE_DISRUPTION_LABEL
@@ -176,3 +178,30 @@ async def test_a_pass_does_not_scan_steady_nodes_that_have_not_changed():
     with record_lines() as lines:
         await monitor(stepper, 5)
     assert len(lines) < 500
+
+
+async def test_a_pod_that_arrives_on_an_ill_node_is_marked_in_its_namespace():
+    stepper = await start(ILL)
+    assert stepper.put(*in_shop(pod("web"))) == ["pod/shop/web"]
+    assert (await stepper.reconcile("pod/shop/web")).startswith(PATCH)
+    assert stepper.namespaces == {"shop"}
+
+
+async def test_an_eviction_deletes_only_the_pod_that_it_has_seen():
+    stepper = await start()
+    await evict_pod(stepper.client, vary(pod("web"), metadata={"uid": "7"}), "reason", "message", 0)
+    assert stepper.deleted_uids == ["7"]
+
+
+async def test_a_node_that_has_never_reported_was_last_heard_of_at_its_creation():
+    created = "2023-11-14T22:13:00Z"
+    stepper = await start(vary(NEW, metadata={"creation_timestamp": created}))
+    await monitor(stepper, 65)
+    assert {each.last_heartbeat_time for each in stepper.written.status.conditions} == {created}
+
+
+async def test_events_name_their_node_and_a_new_zone_has_no_evictions():
+    stepper = await start(vary(READY, metadata={"uid": "7"}))
+    await monitor(stepper, 55)
+    assert stepper.events[-1][0] == ObjectReference(api_version="v1", kind="Node", name="node", uid="7")
+    assert re.search(rb"evictions_total\{.*\} 0\.0", stepper.metrics.render())
