@@ -27,7 +27,7 @@ from kube.controllers.cronjob.schedule import (
 from kube.controllers.framework.dependents import OwnerKeyMapper
 from kube.controllers.framework.interface import Environment, Result, Watch, delete, own_key
 from kube.controllers.framework.metrics import ControllerMetrics
-from kube.controllers.framework.ownership import BY_CONTROLLER, INDEXES
+from kube.controllers.framework.ownership import INDEXES, list_controlled
 from kube.controllers.framework.pod_control import is_namespace_terminating
 from kube.controllers.job.conditions import COMPLETE, FAILED, find_true_condition
 
@@ -84,7 +84,7 @@ class CronJobController:
             return Result()
         status = cron_job.status
         progress = MutableCronJobStatus.from_status(status)
-        jobs = self._jobs.by_index(BY_CONTROLLER, cron_job.metadata.uid)
+        jobs = list_controlled(self._jobs, cron_job.metadata.namespace, cron_job.metadata.uid)
         progress.restore_status_from_existing_jobs(jobs, self._current_datetime())
         left, failure = None, None
         try:

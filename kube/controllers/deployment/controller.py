@@ -16,9 +16,9 @@ from kube.controllers.deployment.arithmetic import is_rolling_update
 from kube.controllers.framework.dependents import OwnerKeyMapper
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 from kube.controllers.framework.ownership import (
-    BY_CONTROLLER,
     INDEXES,
     ControllerRefManager,
+    list_controlled,
     parse_owner_selector,
     resolve_controller_ref,
     validate_owner_selector,
@@ -75,7 +75,7 @@ class DeploymentController:
         )
 
     def _get_replica_set_pods(self, replica_set: ReplicaSet) -> Sequence[Pod]:
-        return self._pods.by_index(BY_CONTROLLER, replica_set.metadata.uid)
+        return list_controlled(self._pods, replica_set.metadata.namespace, replica_set.metadata.uid)
 
     async def _reject_empty_selector(self, deployment: Deployment) -> None:
         self._environment.recorder.event(

@@ -18,17 +18,17 @@ from kube.client.typed import TypedClient
 from kube.client.workqueue import NotYetError
 from kube.controllers.framework.interface import Gather, InvalidObjectError
 
-BY_CONTROLLER: Final = "controller"
+_BY_CONTROLLER: Final = "controller"
 ORPHANS: Final = "orphans"
 _MAX_SCANNED_ORPHANS: Final = 32
 """If a namespace has more orphans, they are looked up by their labels."""
 
 
-def _index_by_controller_uid(obj: HasMetadata) -> tuple[str, ...]:
+def _index_by_controller(obj: HasMetadata) -> tuple[str, ...]:
     # `controller_of` is inlined for speed, because this function runs several times for every pod change.
     for owner in obj.metadata.owner_references:
         if owner.controller:
-            return (owner.uid,)
+            return (f"{obj.metadata.namespace}/{owner.uid}",)
     return ()
 
 
@@ -41,13 +41,18 @@ def _index_orphan_by_namespace(obj: HasMetadata) -> tuple[str, ...]:
 
 INDEXES: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = frozendict(
     {
-        BY_CONTROLLER: _index_by_controller_uid,
+        _BY_CONTROLLER: _index_by_controller,
         ORPHANS: _index_orphan_by_namespace,
     }
 )
-"""The ``controller`` index finds objects by the UID of their controller. The ``orphans`` index finds
-ownerless objects by namespace.
+"""The ``controller`` index finds objects by their namespace and the UID of their controller. The ``orphans``
+index finds ownerless objects by namespace.
 """
+
+
+def list_controlled[T: HasMetadata](lister: Lister[T], namespace: str, uid: str) -> tuple[T, ...]:
+    """A copy in another namespace may name the same controller, but does not belong to it."""
+    return lister.by_index(_BY_CONTROLLER, f"{namespace}/{uid}")
 
 
 class OwnershipPlan[T: HasMetadata](Struct, frozen=True):
@@ -148,7 +153,7 @@ class ControllerRefManager(Struct, frozen=True):
         If patches fail, raises the first error other than NotFound or Invalid.
         """
         metadata = owner.metadata
-        controlled = lister.by_index(BY_CONTROLLER, metadata.uid)
+        controlled = list_controlled(lister, metadata.namespace, metadata.uid)
         if lister.count_by_index(ORPHANS, metadata.namespace) <= _MAX_SCANNED_ORPHANS:
             orphans = lister.by_index(ORPHANS, metadata.namespace)
         else:

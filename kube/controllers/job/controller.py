@@ -19,9 +19,9 @@ from kube.client.keys import meta_namespace_key
 from kube.controllers.framework.dependents import OwnerKeyMapper
 from kube.controllers.framework.interface import Environment, Result, Watch, describe_keys_missing_from_cache
 from kube.controllers.framework.ownership import (
-    BY_CONTROLLER,
     INDEXES,
     ControllerRefManager,
+    list_controlled,
     parse_owner_selector,
     resolve_controller_ref,
     validate_owner_selector,
@@ -96,7 +96,7 @@ class JobController:
             self._metrics.count_externally_managed_job(job)
         keys = [meta_namespace_key(job)]
         if new is None or is_finished(new):
-            pods = self._pods.by_index(BY_CONTROLLER, job.metadata.uid)
+            pods = list_controlled(self._pods, job.metadata.namespace, job.metadata.uid)
             keys += [
                 f"{ORPHAN_KEY_PREFIX}{meta_namespace_key(pod)}" for pod in pods if has_tracking_finalizer(pod)
             ]
@@ -149,7 +149,8 @@ class JobController:
             if _is_invalid_status_error(error):
                 # The Job's status can't be saved, so its pods would keep their finalizer forever.
                 # Release the terminating pods now, or they would block namespace deletion.
-                pods = filter(has_tracking_finalizer, self._pods.by_index(BY_CONTROLLER, job.metadata.uid))
+                controlled = list_controlled(self._pods, job.metadata.namespace, job.metadata.uid)
+                pods = filter(has_tracking_finalizer, controlled)
                 await self._patch_pods(
                     [pod for pod in pods if pod.metadata.deletion_timestamp], REMOVE_FINALIZER_PATCH
                 )

@@ -21,9 +21,9 @@ from kube.controllers.framework.interface import (
 )
 from kube.controllers.framework.metrics import ControllerMetrics
 from kube.controllers.framework.ownership import (
-    BY_CONTROLLER,
     INDEXES,
     ControllerRefManager,
+    list_controlled,
     validate_owner_selector,
 )
 from kube.controllers.framework.pacing import ReconcileThrottle
@@ -121,9 +121,9 @@ class ReplicaSetController:
     def _find_related_pods(self, owner: Any) -> list[Pod]:
         """Returns the pods of all ReplicaSets that have the same controller as ``owner``."""
         above = controller_of(owner.metadata)
-        siblings = (owner,) if above is None else self._owners.by_index(BY_CONTROLLER, above.uid)
-        by_index = self._pods.by_index
-        return [pod for each in siblings for pod in by_index(BY_CONTROLLER, each.metadata.uid)]
+        namespace = owner.metadata.namespace
+        siblings = (owner,) if above is None else list_controlled(self._owners, namespace, above.uid)
+        return [pod for each in siblings for pod in list_controlled(self._pods, namespace, each.metadata.uid)]
 
 
 def replication_controller(environment: Environment) -> ReplicaSetController:

@@ -4,10 +4,10 @@ import pytest
 from services import pod, terminating
 from stepping import FAILURE, Stepper, in_shop
 
-from kube.controllers.daemonset import controller
 from kube.apimachinery.errors import already_exists
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import LabelSelector
+from kube.controllers.daemonset import controller
 from kube.controllers.daemonset.plan import (
     DaemonSetPlan,
     DaemonSetSnapshot,
@@ -138,7 +138,9 @@ async def test_a_relabelled_pod_is_released_once():
 
 async def test_the_pods_of_a_duplicate_revision_are_relabelled_in_their_namespace():
     twin = vary(REVISION, revision=1, metadata={"name": "twin", "labels": {"app": "web", HASH_LABEL: "twin"}})
-    stepper = Stepper("daemonset", *in_shop(SET, REVISION, twin, node(), daemon("a", "twin", phase="Succeeded")))
+    stepper = Stepper(
+        "daemonset", *in_shop(SET, REVISION, twin, node(), daemon("a", "twin", phase="Succeeded"))
+    )
     assert (await stepper.reconcile("shop/web")).startswith("patch pods/a, delete controllerrevisions/twin")
     assert stepper.namespaces == {"shop"}
     assert "daemon pod shop/a on node n1" in stepper.events[0][1]

@@ -5,9 +5,9 @@ from objects import template
 from services import pod, terminating
 from stepping import FAILURE, NAMESPACE_TERMINATING, Stepper, in_shop
 
-from kube.apimachinery.meta.accessor import owner_reference
 from kube.api.types.apps_v1 import DeploymentStatus, DeploymentStrategy
 from kube.apimachinery.errors import already_exists
+from kube.apimachinery.meta.accessor import owner_reference
 from kube.controllers.deployment.revisions import build_replica_set
 from tests.controllers.deployment.test_rollout import deployment
 from tests.variants import vary
@@ -109,7 +109,11 @@ async def test_a_deployment_that_is_being_deleted_still_counts_its_pods():
 
 @pytest.mark.parametrize(
     ("sets", "error", "reason", "revision"),
-    [([new(2)], None, "FoundNewReplicaSet", "2"), ([], None, "NewReplicaSetCreated", "1"), ([], FAILURE, "ReplicaSetCreateError", None)],
+    [
+        ([new(2)], None, "FoundNewReplicaSet", "2"),
+        ([], None, "NewReplicaSetCreated", "1"),
+        ([], FAILURE, "ReplicaSetCreateError", None),
+    ],
 )
 async def test_the_first_status_says_what_became_of_the_new_replica_set(sets, error, reason, revision):
     cached = vary(ROLLING, spec={"progress_deadline_seconds": 600})
@@ -122,6 +126,8 @@ async def test_the_first_status_says_what_became_of_the_new_replica_set(sets, er
 
 async def test_a_name_that_is_taken_in_the_namespace_counts_as_a_collision():
     taken = vary(WANTED, metadata={"owner_references": (), "labels": {}})
-    stepper = Stepper("deployment", WANTED, *in_shop(ROLLING, taken), responses={"create replicasets": EXISTS})
+    stepper = Stepper(
+        "deployment", WANTED, *in_shop(ROLLING, taken), responses={"create replicasets": EXISTS}
+    )
     assert await stepper.reconcile("shop/web", without=("create", "get")) == f"{STATUS}, retry"
     assert (stepper.namespaces, stepper.written.status.collision_count) == ({"shop"}, 1)

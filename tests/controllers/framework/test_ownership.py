@@ -9,11 +9,11 @@ from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.time import Time
 from kube.client.cache.store import Indexer
 from kube.controllers.framework.ownership import (
-    BY_CONTROLLER,
     INDEXES,
     ORPHANS,
     build_adoption_patch,
     build_owner_ref_removal_patch,
+    list_controlled,
     plan_ownership,
     resolve_controller_ref,
 )
@@ -103,7 +103,7 @@ def test_indexes_find_dependents_without_a_walk():
     cache = Indexer(INDEXES)
     for each in (MINE, STRAYED, ORPHAN):
         cache.put(each)
-    assert cache.by_index(BY_CONTROLLER, "u1") == (MINE, STRAYED)
+    assert list_controlled(cache, "default", "u1") == (MINE, STRAYED)
     assert cache.by_index(ORPHANS, "default") == (ORPHAN,)
 
 

@@ -1,8 +1,9 @@
 """A ReplicaSet creates pods at once, unless it is being deleted or its pods are rejected."""
 
+import pytest
 from objects import meta, selector, template
 from services import pod, terminating
-from stepping import FAILURE, Stepper
+from stepping import FAILURE, Stepper, in_shop
 
 from kube.api.types.apps_v1 import ReplicaSet, ReplicaSetSpec
 from kube.apimachinery.meta.accessor import owner_reference
@@ -47,3 +48,9 @@ async def test_a_large_set_pauses_between_reconciles():
     stepper = Stepper("replicaset", vary(SET, spec={"replicas": 50}), *map(replica, map(str, range(50))))
     await stepper.reconcile(KEY)
     assert await stepper.reconcile(KEY) == "requeue 0.001"
+
+
+@pytest.mark.parametrize(("own", "actions"), [([], CREATED), ([replica("a")], "")])
+async def test_a_copy_of_a_pod_in_another_namespace_is_no_replica(own, actions):
+    stepper = Stepper("replicaset", SET, *own, *in_shop(replica("a")))
+    assert await stepper.reconcile(KEY, without=STATUS) == actions
