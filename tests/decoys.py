@@ -3,11 +3,34 @@
 import pytest
 from msgspec.structs import replace
 
+from kube.api.types.core_v1 import (
+    ConfigMap,
+    LimitRange,
+    LimitRangeItem,
+    LimitRangeSpec,
+    LocalObjectReference,
+    Secret,
+    ServiceAccount,
+)
 from kube.kubelet.containers.environment import referenced_variables
 from kube.kubelet.runtimes import files
 
 NAMESPACE = "decoy"
 """It sorts before "default", so code that ignores namespaces finds the decoy first."""
+
+
+def _change_content(obj):
+    """Changes what others read from the object. Code that reads an equal decoy would go unnoticed."""
+    match obj:
+        case ConfigMap():
+            return replace(obj, data=dict.fromkeys(obj.data, "decoy"))
+        case Secret():
+            return replace(obj, data=dict.fromkeys(obj.data, b"decoy"))
+        case ServiceAccount():
+            return replace(obj, secrets=(), image_pull_secrets=(LocalObjectReference(name="decoy"),))
+        case LimitRange():
+            return replace(obj, spec=LimitRangeSpec(limits=(LimitRangeItem(type="Pod", max={"decoy": "0"}),)))
+    return obj
 
 
 async def copy_to_other_namespace(stores, request, obj):
@@ -29,7 +52,7 @@ async def copy_to_other_namespace(stores, request, obj):
     while True:
         await update.read()
         try:
-            await update.write(replace(obj, metadata=meta))
+            await update.write(replace(_change_content(obj), metadata=meta))
         except Exception as error:  # a controller may be working on the previous copy
             if not await update.should_retry(error):
                 raise

@@ -123,9 +123,7 @@ def update_deletion_conditions(
         held = find_condition(old, kind)
         if held is not None and (held.status, held.reason, held.message) == (status, reason, message):
             continue
-        wanted = NamespaceCondition(
-            type=kind, status=status, reason=reason, message=message, last_transition_time=moment
-        )
+        wanted = NamespaceCondition(type=kind, status=status, reason=reason, message=message)
         old = set_condition(old, wanted, moment)
     return old
 

@@ -216,7 +216,8 @@ class ResourceClaimController:
             if name is None or claim is not None:
                 return None
         for claim in self._claims.by_index(BY_OWNER, pod.metadata.uid):
-            if claim.metadata.annotations.get(POD_CLAIM_NAME_ANNOTATION) == each.name:
+            is_for_entry = claim.metadata.annotations.get(POD_CLAIM_NAME_ANNOTATION) == each.name
+            if is_for_entry and claim.metadata.namespace == namespace:
                 return claim
         template = self._templates.get(namespace, template_name)
         if template is None:

@@ -81,7 +81,10 @@ def test_no_other_config_map_is_signed():
 
 async def test_a_token_with_bytes_that_are_no_text_stops_neither_controller():
     good = token("aaaaaa")
-    odd = [vary(good, data=good.data | {key: b"\xff"}, metadata={"uid": key}) for key in ("token-id", "token-secret", "expiration")]
+    odd = [
+        vary(good, data=good.data | {key: b"\xff"}, metadata={"uid": key})
+        for key in ("token-id", "token-secret", "expiration")
+    ]
     signers = [Stepper("bootstrapsigner", INFO, each) for each in odd]
     signed = [await each.reconcile("kube-public/cluster-info") for each in signers]
     assert signed == ["", "update configmaps/cluster-info", ""]

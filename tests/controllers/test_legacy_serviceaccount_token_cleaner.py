@@ -21,6 +21,7 @@ from kube.api.types.core_v1 import (
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import Time, to_seconds
 from kube.controllers.legacy_serviceaccount_token_cleaner import CLEAN_UP_PERIOD, DAY, choose_cleanup_action
+from tests.variants import vary
 
 ACCOUNT = ServiceAccount(metadata=ObjectMeta(name="robot", uid="1"), secrets=(ObjectReference(name="t"),))
 OLD = Time("2020-01-01T00:00:00Z")
@@ -98,3 +99,24 @@ async def test_a_token_is_touched_only_after_a_year_of_tracked_disuse(token, sin
     responses = {f"get configmaps/{TRACKING_CONFIG_MAP_NAME}": ConfigMap(data={"since": since})}
     stepper = Stepper("legacy-serviceaccount-token-cleaner", token, ACCOUNT, responses=responses)
     assert await stepper.reconcile("t", without=("get", "requeue")) == actions
+
+
+@pytest.mark.parametrize(
+    ("token", "user", "actions"),
+    [
+        (secret(), "default", "patch secrets/t"),
+        (secret(invalid="2021-01-01"), "third", "delete secrets/t"),
+        (secret(), "shop", ""),
+    ],
+)
+async def test_only_a_pod_of_its_namespace_keeps_a_token_and_a_used_one_is_not_deleted(token, user, actions):
+    responses = {f"get configmaps/{TRACKING_CONFIG_MAP_NAME}": ConfigMap(data={"since": "2020-01-01"})}
+    cached = [
+        vary(each, metadata={"namespace": "shop", "resource_version": "7"}) for each in (token, ACCOUNT)
+    ]
+    pod = vary(MOUNTED, metadata={"name": "web", "namespace": user})
+    stepper = Stepper("legacy-serviceaccount-token-cleaner", *cached, pod, responses=responses)
+    assert await stepper.reconcile("shop/t", without=("get", "requeue")) == actions
+    for write in stepper.requests[1:]:
+        assert write.namespace == "shop"
+        assert write.verb == "patch" or write.options.delete.preconditions.resource_version == "7"

@@ -348,3 +348,21 @@ async def test_each_resource_is_listed_once_if_it_can_be_deleted():
         ", "
     )
     assert (actions.count("list pods"), actions.count("list deployments")) == (1, 0)
+
+
+async def test_objects_that_cannot_be_deleted_together_are_deleted_singly_in_their_namespace():
+    resources = ResourceTable(
+        [replace(each, verbs=("list", "delete")) if each == PODS else each for each in TABLE]
+    )
+    stepper = Stepper(NamespaceController, DOOMED, pod(), resources=resources)
+    assert "delete pods/" in await stepper.reconcile("doomed")
+    assert stepper.namespaces == {"doomed"}
+
+
+async def test_the_retries_for_an_unavailable_extension_slow_down():
+    stepper = Stepper(NamespaceController, DOOMED)
+    for _ in range(7):
+        stepper.clock.advance(10)
+        stepper.responses["list apiservices"] = [APIService(spec=APIServiceSpec(service=ServiceReference()))]
+        actions = await stepper.reconcile("doomed")
+    assert actions.endswith("requeue 8.5")

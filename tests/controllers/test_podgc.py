@@ -2,7 +2,7 @@
 
 import pytest
 from services import pod, terminating
-from stepping import FAILURE, NOT_FOUND, Stepper
+from stepping import FAILURE, NOT_FOUND, Stepper, in_shop
 
 from kube.api.helpers.taints import OUT_OF_SERVICE
 from kube.api.types.core_v1 import Node, NodeCondition, Taint
@@ -57,3 +57,11 @@ async def test_a_pod_goes_after_the_quarantine_if_the_server_lacks_its_node(cach
 def test_only_the_first_pod_starts_a_pass():
     stepper = Stepper("podgc")
     assert [stepper.put(pod(name)) for name in "ab"] == [["gc"], []]
+
+
+async def test_a_pod_is_deleted_at_once_in_its_namespace_and_only_as_it_was_seen():
+    stepper = Stepper("podgc", *in_shop(terminating(UNSCHEDULED)))
+    await stepper.reconcile("gc")
+    assert (stepper.namespaces, stepper.deleted_uids) == ({"shop"}, ["uid-web"])
+    assert stepper.requests[-1].options.delete.grace_period_seconds == 0
+    assert b'force_delete_pods_total{namespace="shop"' in stepper.metrics.render()

@@ -1,21 +1,27 @@
 """Pods get the devices that their claims ask for, and others get them afterwards. The nodes are simulated."""
 
+import pytest
 from msgspec.structs import replace
 from running import said, start
+from stepping import Stepper, in_shop
 
 from kube import Cluster
 from kube.api.helpers.device_claims import FINALIZER, MAX_CONSUMERS
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import (
     Container,
     Node,
     Pod,
     PodResourceClaim,
+    PodResourceClaimStatus,
+    PodSchedulingGroup,
     PodSpec,
     ResourceQuota,
     ResourceQuotaSpec,
     ResourceRequirements,
 )
 from kube.api.types.resource_v1 import (
+    AllocatedDeviceStatus,
     AllocationResult,
     CELDeviceSelector,
     Device,
@@ -35,9 +41,11 @@ from kube.api.types.resource_v1 import (
     ResourceSlice,
     ResourceSliceSpec,
 )
+from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
-from kube.controllers.resourceclaim import ResourceClaimController
+from kube.controllers.resourceclaim import ResourceClaimController, build_claim_from_template
+from tests.variants import vary
 
 SELECTOR = DeviceSelector(cel=CELDeviceSelector(expression="device.driver == 'gpu.example.com'"))
 WANTED = ResourceClaimSpec(
@@ -180,3 +188,62 @@ async def test_a_claim_that_has_the_most_users_is_left_alone(cluster):
 
     await cluster.until(reserved)
     assert {request.name for request in writes.of("resourceclaims")} == {"new"}
+
+
+TEMPLATE = ResourceClaimTemplate(
+    metadata=ObjectMeta(name="gpu", namespace="default"),
+    spec=ResourceClaimTemplateSpec(metadata=ObjectMeta(labels={"a": "b"}), spec=WANTED),
+)
+USER = vary(user("web", resource_claim_template_name="gpu"), metadata={"uid": "1"})
+GENERATED = vary(build_claim_from_template(USER, "gpu", TEMPLATE), metadata={"name": "made"})
+GROUP = PodGroup(metadata=ObjectMeta(name="web", namespace="default", uid="1"))
+
+
+def step(*cached):
+    resources = build_builtin_resource_table({"scheduling.k8s.io/v1beta1": True})
+    return Stepper("resourceclaim", *cached, resources=resources)
+
+
+async def test_a_pod_gets_its_claim_from_the_template_of_its_namespace():
+    member = vary(USER, spec={"scheduling_group": PodSchedulingGroup(pod_group_name="web")})
+    stepper = step(GENERATED, *in_shop(member, GROUP))
+    assert stepper.put(*in_shop(TEMPLATE)) == ["pod:shop/web"]
+    assert (
+        await stepper.reconcile("pod:shop/web")
+        == "get podgroups/web, create resourceclaims, patch pods/web/status"
+    )
+    made = stepper.requests[1].body.metadata
+    assert (stepper.namespaces, made.labels) == ({"shop"}, {"a": "b"})
+    assert not made.owner_references[0].block_owner_deletion
+    named = vary(
+        USER,
+        status={"resource_claim_statuses": (PodResourceClaimStatus(name="gpu", resource_claim_name="made"),)},
+    )
+    assert await step(*in_shop(named, GENERATED)).reconcile("pod:shop/web") == ""
+
+
+@pytest.mark.parametrize(
+    ("group", "resource", "consumers", "actions"),
+    [
+        ("", "pods", [USER], ""),
+        ("", "pods", [], "get pods/web, update resourceclaims/made/status, update resourceclaims/made"),
+        (
+            "",
+            "pods",
+            [vary(USER, status={"phase": "Failed"})],
+            "update resourceclaims/made/status, update resourceclaims/made, delete resourceclaims/made",
+        ),
+        ("scheduling.k8s.io", "podgroups", [GROUP], "get podgroups/web"),
+    ],
+)
+async def test_only_a_consumer_in_its_namespace_keeps_a_claim(group, resource, consumers, actions):
+    consumer = ResourceClaimConsumerReference(api_group=group, resource=resource, name="web", uid="1")
+    status = ResourceClaimStatus(
+        allocation=AllocationResult(), reserved_for=(consumer,), devices=(AllocatedDeviceStatus(),)
+    )
+    stepper = step(
+        USER, *in_shop(vary(GENERATED, metadata={"finalizers": (FINALIZER,)}, status=status), *consumers)
+    )
+    assert await stepper.reconcile("shop/made") == actions
+    assert stepper.namespaces <= {"shop"}
+    assert stepper.written is None or stepper.written.status == ResourceClaimStatus()

@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 from objects import meta
 from running import start
-from stepping import NOT_FOUND, Stepper
+from stepping import NOT_FOUND, Stepper, in_shop
 
 from kube.api.helpers.legacy_tokens import ACCOUNT_NAME, TYPE
 from kube.api.types.core_v1 import ObjectReference, Secret, ServiceAccount
@@ -84,3 +84,15 @@ def test_only_the_deletion_of_an_account_enqueues_its_secrets():
 
 def test_an_account_that_is_replaced_by_a_namesake_enqueues_its_secrets():
     assert Stepper(SIGNING, SECRET, ACCOUNT).put(NAMESAKE) == ["default/t"]
+
+
+async def test_a_secret_belongs_to_the_account_of_its_namespace():
+    secret, account = in_shop(vary(SECRET, metadata={"uid": "7"}), ACCOUNT)
+    stepper = Stepper(SIGNING, SECRET, ACCOUNT, secret, account)
+    assert await stepper.reconcile("shop/t") == "update secrets/t"
+    stepper.remove(secret)
+    assert await stepper.reconcile("shop/t") == "update serviceaccounts/robot"
+    stepper.put(secret)
+    assert stepper.remove(account) == ["shop/t"]
+    assert await stepper.reconcile("shop/t") == f"{GET}, delete secrets/t"
+    assert (stepper.namespaces, stepper.deleted_uids) == ({"shop"}, ["7"])

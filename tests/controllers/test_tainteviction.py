@@ -2,9 +2,9 @@
 
 import pytest
 from services import pod, terminating
-from stepping import NOT_FOUND, Stepper
+from stepping import NOT_FOUND, Stepper, in_shop
 
-from kube.api.types.core_v1 import Node, Taint, Toleration
+from kube.api.types.core_v1 import Node, ObjectReference, Taint, Toleration
 from kube.apimachinery.meta.v1 import ObjectMeta
 from tests.variants import vary
 
@@ -77,3 +77,11 @@ def test_only_changes_of_taints_and_tolerations_enqueue_a_pod():
 async def test_a_pod_that_is_already_gone_is_not_deleted():
     stepper = Stepper("taint-eviction", TAINTED, pod("web"), responses={"patch pods/web/status": NOT_FOUND})
     assert "delete" not in await stepper.reconcile(KEY)
+
+
+async def test_the_event_of_an_eviction_names_its_pod():
+    stepper = Stepper("taint-eviction", TAINTED, *in_shop(vary(tolerating(0), metadata={"uid": "7"})))
+    assert await stepper.reconcile("shop/web") == EVICTED
+    assert stepper.events[0][0] == ObjectReference(
+        api_version="v1", kind="Pod", namespace="shop", name="web", uid="7"
+    )

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from objects import meta, template
 from running import gone, held
 from services import terminating
-from stepping import Stepper
+from stepping import Stepper, in_shop
 
 from kube.api.types.batch_v1 import Job, JobCondition, JobSpec
 from kube.apimachinery.time import time_from_unix_seconds
@@ -58,3 +58,9 @@ def finished(ttl, at="2023-11-14T22:13:20Z"):
 async def test_a_job_goes_only_if_it_has_expired_in_the_cache_and_on_the_server(cached, stored, actions):
     stepper = Stepper("ttl-after-finished", *cached, responses={"get jobs/web": stored})
     assert await stepper.reconcile("default/web") == actions
+
+
+async def test_only_the_job_that_was_read_in_its_namespace_is_deleted():
+    stepper = Stepper("ttl-after-finished", finished(60), *in_shop(vary(finished(0), metadata={"uid": "7"})))
+    await stepper.reconcile("shop/web")
+    assert (stepper.namespaces, stepper.deleted_uids) == ({"shop"}, ["7"])

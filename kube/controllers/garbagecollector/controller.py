@@ -352,11 +352,11 @@ class GarbageCollector:
         new object with the same name.
         """
         resource = self._resources.by_api_version(identity.api_version, identity.kind)
-        kind = "merge" if resource is not None and resource.is_custom else "strategic"
+        is_custom = resource is not None and resource.is_custom
         with ignoring_errors(is_not_found):
-            if kind == "merge" and (held := await self._fetch_object(identity)) is not None:
+            if is_custom and (held := await self._fetch_object(identity)) is not None:
                 patch = to_merge_patch(patch, held.metadata)
-            await self._call_client_for_object(self._client.patch, identity, patch, type=kind)
+            await self._call_client_for_object(self._client.patch, identity, patch)
 
     async def _delete_object(self, node: GraphNode, policy: PropagationPolicy) -> None:
         """Deletes the object, unless its owner references have changed since they were checked."""

@@ -20,6 +20,7 @@ from kube.client.leaderelection.observer import LeaseObserver
 from kube.sdk.client import Client
 from tests.clock import FakeClock
 from tests.leftovers import leaving_nothing
+from tests.logs import list_problems
 from tests.models import for_each_seed, now, respond_late
 
 
@@ -434,3 +435,22 @@ async def test_an_observer_reads_only_the_leases_of_its_namespace(world):
     observer = LeaseObserver(client, clock, clock.monotonic, namespace="shop", config=ElectionConfig())
     await observer.wait_for_lease_state("scheduler", held=True, meanwhile=fail)
     assert await observer.list_lease_names("peer-") == ["peer-shop"]
+
+
+async def test_a_candidate_outlasts_an_attempt_that_times_out(world):
+    responses = world.api.hold()
+    world.run("a")
+    await world.pass_(12)
+    responses.set()
+    await world.pass_(5)
+    assert world.leading == ["a"]
+
+
+async def test_a_failure_of_the_leader_is_raised_and_not_logged_too(world, caplog):
+    async def fail():
+        raise ValueError("broken")
+
+    client = Client(world.transport, resources=world.api.resources)
+    with pytest.raises(ValueError, match="broken"):
+        await LeaderElector(client, world.clock, SeededRandom(1), name="scheduler", identity="a").run(fail)
+    assert not list_problems(caplog.records)

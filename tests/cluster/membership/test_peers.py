@@ -12,7 +12,12 @@ from kube.base.clock import LoopClock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.cluster.membership.peers import PeerMonitor
 from kube.cluster.membership.restart import RestartCleanup
-from kube.cluster.ownership.control_planes import IN_STORE_PROCESS, CONTROL_PLANES_KEY, NODE_KEY_PREFIX, ControlPlaneRegistry
+from kube.cluster.ownership.control_planes import (
+    CONTROL_PLANES_KEY,
+    IN_STORE_PROCESS,
+    NODE_KEY_PREFIX,
+    ControlPlaneRegistry,
+)
 from tests.cluster.harness import (
     EPOCH,
     build_node,

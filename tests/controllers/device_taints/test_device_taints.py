@@ -203,7 +203,9 @@ def test_the_condition_of_a_rule_is_upstreams(effect, pending, evicted, reason, 
 async def test_a_rule_without_effect_counts_the_pods_that_it_would_evict_and_writes_that_once(cluster):
     await a_user(cluster, "gpu-0")
     cached = [await cluster.client.get(kind, "gpu-0", namespace="default") for kind in (Pod, ResourceClaim)]
-    stepper = Stepper("device-taint-eviction", vary(rule("None"), metadata={"generation": 1}), gpus(), *cached)
+    stepper = Stepper(
+        "device-taint-eviction", vary(rule("None"), metadata={"generation": 1}), gpus(), *cached
+    )
     assert await stepper.reconcile("rule") == "update devicetaintrules/rule/status"
     assert "1 pod would be evicted" in stepper.written.status.conditions[0].message
     stepper.put(stepper.written)

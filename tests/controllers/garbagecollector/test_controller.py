@@ -5,15 +5,15 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 from services import terminating
-from stepping import CONFLICT, FAILURE, NOT_FOUND, Stepper
+from stepping import CONFLICT, FAILURE, NOT_FOUND, Stepper, in_shop
 
 from kube.api.resources import BUILTIN
 from kube.api.resources.table import build_builtin_resource_table
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
-from kube.api.types.core_v1 import ConfigMap, Event, Node
+from kube.api.types.core_v1 import ConfigMap, Event, Node, ObjectReference
 from kube.apimachinery import serializer
-from kube.controllers.garbagecollector.controller import UnknownOwnerError
+from kube.controllers.garbagecollector.controller import UnknownOwnerError, filter_deletable_resources
 from kube.scenarios.inputs.origin import register_crd_resources
 from tests.bench.manifests import page_crd
 from tests.controllers.garbagecollector.test_graph import meta, reference
@@ -185,3 +185,20 @@ async def test_a_custom_resource_that_has_vanished_does_not_hold_its_orphaning_o
         await stepper.reconcile("uid-owner", without="patch pages")
         == "get pages/child, patch configmaps/owner"
     )
+
+
+async def test_a_dependent_of_an_owner_elsewhere_is_reported_and_deleted_only_as_it_was_seen():
+    stepper = Stepper("garbagecollector", OWNER, *in_shop(vary(CHILD, metadata={"resource_version": "7"})))
+    await stepper.reconcile("uid-child")
+    child = ObjectReference(
+        api_version="v1", kind="ConfigMap", namespace="shop", name="child", uid="uid-child"
+    )
+    assert [about for about, _ in stepper.events] == [child]
+    required = stepper.requests[-1].options.delete.preconditions
+    assert (stepper.namespaces, required.uid, required.resource_version) == ({"shop"}, "uid-child", "7")
+
+
+def test_only_the_events_of_kubernetes_are_ignored():
+    events = [each for each in BUILTIN if each.plural == "events"]
+    custom = replace(events[0], group="example.com")
+    assert filter_deletable_resources([*events, custom]) == [custom]

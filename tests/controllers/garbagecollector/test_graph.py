@@ -305,3 +305,15 @@ def test_dependents_are_not_scanned_when_their_owner_appears_as_they_named_it(gr
     with record_lines() as lines:
         see(graph, "owner")
     assert len(lines) < 200
+
+
+def test_an_owner_is_looked_for_in_the_namespace_of_each_dependent(graph):
+    for namespace in ("shop", "third"):
+        see(graph, namespace, reference("owner"), namespace=namespace)
+    for namespace in ("shop", "third"):
+        identity = graph.nodes["uid-owner"].identity
+        assert identity.namespace == namespace
+        graph.mark_object_absent(identity)
+    see(graph, "real")
+    see(graph, "child", reference("real"), namespace="shop")
+    assert [owner.namespace for _, owner in graph.pop_invalid_references()] == ["shop"]

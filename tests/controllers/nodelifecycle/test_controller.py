@@ -7,12 +7,14 @@ import pytest
 from services import pod
 from stepping import CONFLICT, FAILURE, NOT_FOUND, Stepper, in_shop
 
-from kube.controllers.nodelifecycle.pods import evict_pod
 from kube.api.types.coordination_v1 import Lease, LeaseSpec
 from kube.api.types.core_v1 import Node, ObjectReference, Taint
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.apimachinery.time import ZERO_TIME
 from kube.controllers.nodelifecycle.controller import NodeLifecycleConfig, NodeLifecycleController
+from kube.controllers.nodelifecycle.pods import evict_pod
 from kube.controllers.nodelifecycle.roster import EXCLUDE_DISRUPTION_LABEL
+from kube.controllers.nodelifecycle.taints import apply_taint_changes, write_taints
 from tests.controllers.nodelifecycle.test_roster import node
 from tests.logs import list_problems
 from tests.variants import vary
@@ -205,3 +207,17 @@ async def test_events_name_their_node_and_a_new_zone_has_no_evictions():
     await monitor(stepper, 55)
     assert stepper.events[-1][0] == ObjectReference(api_version="v1", kind="Node", name="node", uid="7")
     assert re.search(rb"evictions_total\{.*\} 0\.0", stepper.metrics.render())
+
+
+def test_a_new_taint_has_its_time():
+    [added] = apply_taint_changes((), [Taint(key="a", effect="NoExecute")], (), "2030-01-01T00:00:00Z")
+    assert added.time_added == "2030-01-01T00:00:00Z"
+
+
+async def test_a_taint_with_the_zero_time_does_not_stop_others_from_being_written():
+    stepper, old = await start(), Taint(key="a", effect="NoExecute", time_added=ZERO_TIME)
+    new = Taint(key="b", effect="NoSchedule")
+    await write_taints(
+        stepper.client, vary(READY, spec={"taints": (old,)}), lambda _: ([new], []), "2030-01-01T00:00:00Z"
+    )
+    assert [each["key"] for each in stepper.written["spec"]["taints"]] == ["a", "b"]

@@ -7,6 +7,7 @@ from stepping import FAILURE, Stepper, in_shop
 
 from kube.api.types.apps_v1 import ReplicaSet, ReplicaSetSpec
 from kube.apimachinery.meta.accessor import owner_reference
+from kube.controllers.replicaset import controller
 from tests.variants import vary
 
 KEY, STATUS = "default/web", "update replicasets/web/status"
@@ -54,3 +55,17 @@ async def test_a_large_set_pauses_between_reconciles():
 async def test_a_copy_of_a_pod_in_another_namespace_is_no_replica(own, actions):
     stepper = Stepper("replicaset", SET, *own, *in_shop(replica("a")))
     assert await stepper.reconcile(KEY, without=STATUS) == actions
+
+
+async def test_a_finished_orphan_is_not_adopted():
+    assert (
+        await Stepper("replicaset", SET, pod("a", phase="Succeeded")).reconcile(KEY, without=STATUS)
+        == CREATED
+    )
+
+
+async def test_a_large_set_with_more_pods_to_create_does_not_pause(monkeypatch):
+    monkeypatch.setattr(controller, "BURST", 1)
+    stepper = Stepper("replicaset", vary(SET, spec={"replicas": 60}), *map(replica, map(str, range(50))))
+    await stepper.reconcile(KEY)
+    assert (await stepper.reconcile(KEY)).startswith("create pods")

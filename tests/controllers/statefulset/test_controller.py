@@ -3,7 +3,7 @@
 import pytest
 from claims import claim
 from services import pod, terminating
-from stepping import FAILURE, NOT_FOUND, Stepper
+from stepping import FAILURE, NOT_FOUND, Stepper, in_shop
 
 from kube.api.types.apps_v1 import StatefulSetPersistentVolumeClaimRetentionPolicy
 from kube.api.types.core_v1 import ContainerStatus, PodCondition
@@ -154,3 +154,36 @@ async def test_a_large_set_pauses_between_reconciles():
 def test_a_deleted_pod_enqueues_its_owner_whatever_its_name():
     stray = vary(member(), metadata={"name": "other-0"})
     assert start(stray).remove(stray) == [KEY]
+
+
+async def test_a_set_uses_the_pods_and_pvcs_of_its_namespace():
+    def start_in_shop(*cached):
+        """``default`` has namesakes that must not be touched."""
+        return Stepper("statefulset", terminating(pvc()), *in_shop(SET, REVISION, *cached))
+
+    for cached, actions in (
+        ([pvc()], CREATE),
+        ([ON_DELETE, member(), pvc()], UPDATE_PVC),
+        ([member(), member(1)], "delete pods/web-1"),
+    ):
+        stepper = start_in_shop(*cached)
+        assert await stepper.reconcile("shop/web", without=(STATUS, "Successful")) == actions
+        assert stepper.namespaces == {"shop"}
+    in_the_way = in_shop(pvc(), pod("web-0", labels={"app": "other"}))
+    stepper = start_in_shop(*in_the_way)
+    assert [stepper.remove(each) for each in in_the_way] == [["shop/web"]] * 2
+
+
+async def test_the_status_counts_a_pod_that_has_just_been_created():
+    stepper = Stepper("statefulset", *in_shop(SET, REVISION, pvc()))
+    call = stepper.call
+
+    async def call_and_cache(request):
+        response = await call(request)
+        if request.verb == "create":
+            stepper.put(response)
+        return response
+
+    stepper.call = call_and_cache
+    await stepper.reconcile("shop/web")
+    assert stepper.written.status.replicas == 1

@@ -3,7 +3,7 @@
 import pytest
 from claims import claim, storage_class, volume
 from services import terminating
-from stepping import Stepper
+from stepping import Stepper, in_shop
 
 from kube.api.helpers.volumes import PROVISIONED_BY, SELECTED_NODE, STORAGE_PROVISIONER
 from kube.api.types.core_v1 import Node
@@ -75,3 +75,46 @@ def test_a_volume_is_pinned_to_its_node_unless_it_is_shared():
     (term,) = build_volume(CLAIM, CLASS, NODE).spec.node_affinity.required.node_selector_terms
     assert [(each.key, each.values) for each in term.match_fields] == [("metadata.name", ("node",))]
     assert build_volume(claim(modes=("ReadWriteMany",)), CLASS, NODE).spec.node_affinity is None
+
+
+def test_a_volume_has_the_settings_of_its_pvc_and_its_class():
+    [wanted] = in_shop(vary(CLAIM, spec={"volume_mode": "Block"}))
+    labelled = vary(NODE, metadata={"labels": {"kubernetes.io/hostname": "host"}})
+    made = build_volume(
+        wanted, vary(CLASS, provisioner=PROVISIONER, mount_options=("ro",), reclaim_policy="Retain"), labelled
+    )
+    spec = made.spec
+    assert made.metadata.annotations == {PROVISIONED_BY: PROVISIONER}
+    assert (spec.access_modes, spec.volume_mode, spec.storage_class_name) == (
+        wanted.spec.access_modes,
+        "Block",
+        "standard",
+    )
+    assert (spec.mount_options, spec.persistent_volume_reclaim_policy) == (("ro",), "Retain")
+    assert (spec.claim_ref.namespace, spec.claim_ref.uid, spec.capacity) == (
+        "shop",
+        "uid-data",
+        {"storage": "1Gi"},
+    )
+    assert spec.host_path.path.endswith("/pvc-uid-data_shop_data")
+    assert spec.host_path.type == "DirectoryOrCreate"
+    for node, selector in ((labelled, "match_expressions"), (NODE, "match_fields")):
+        [term] = build_volume(wanted, CLASS, node).spec.node_affinity.required.node_selector_terms
+        assert [each.operator for each in getattr(term, selector)] == ["In"]
+    [requirement] = spec.node_affinity.required.node_selector_terms[0].match_expressions
+    assert (requirement.key, requirement.values) == ("kubernetes.io/hostname", ("host",))
+
+
+async def test_a_missing_node_is_cleared_from_the_pvc_in_its_namespace():
+    stepper = Stepper(NAME, CLASS, SCHEDULED, *in_shop(SCHEDULED))
+    await stepper.reconcile("shop/data")
+    assert stepper.namespaces == {"shop"}
+
+
+async def test_an_expansion_gives_the_new_size_to_the_volume_and_the_pvc():
+    stepper = Stepper(NAME, GROWN, volume("pvc-uid-data", "1Mi"))
+    await stepper.reconcile("default/data")
+    disk, grown = (each.body for each in stepper.requests)
+    assert (
+        disk.spec.capacity == grown.status.capacity == grown.status.allocated_resources == {"storage": "1Gi"}
+    )

@@ -277,7 +277,7 @@ async def test_the_failure_policy_decides_if_a_condition_fails(webhooks: Any, po
 
 async def test_the_first_webhook_s_denial_is_reported_although_another_is_faster(webhooks: Any) -> None:
     async def deny_late(_: Any) -> Any:
-        while b'name="b.example.com"' not in webhooks.metrics.render():
+        while b'name="b.example.com"' not in webhooks.metrics.render():  # noqa: ASYNC110  # metrics have no event
             await asyncio.sleep(0.001)
         return {"allowed": False}
 
