@@ -16,9 +16,11 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, LoopClock
 from kube.client.leaderelection.candidate import ElectionConfig, LeaseCandidateState
 from kube.client.leaderelection.elector import LeaderElector, LeaderGatedTransport
+from kube.client.leaderelection.observer import LeaseObserver
 from kube.sdk.client import Client
 from tests.clock import FakeClock
 from tests.leftovers import leaving_nothing
+from tests.logs import list_problems
 from tests.models import for_each_seed, now, respond_late
 
 
@@ -396,3 +398,59 @@ async def test_one_candidate_leads_and_only_for_ten_seconds_after_it_sent_its_la
             world.tasks[name].cancel()
     assert world.log
     await world.aclose()
+
+
+def test_a_released_lease_expires_after_a_second_and_keeps_its_transitions():
+    candidate = LeaseCandidateState("me", ElectionConfig())
+    candidate.record_lease_write(lease("me", transitions=3), 100.0)
+    moment = "1970-01-01T00:00:07.000000Z"
+    expected = replace(lease("", duration=1, transitions=3).spec, acquire_time=moment, renew_time=moment)
+    assert candidate.build_released_lease_spec(7.0) == expected
+
+
+def put_lease(world, namespace, name, holder):
+    return world.api.put(replace(lease(holder), metadata=ObjectMeta(name=name, namespace=namespace)))
+
+
+async def test_a_candidate_watches_only_its_own_lease(world):
+    held = put_lease(world, "shop", "scheduler", "other")
+    elector = world.run("a", namespace="shop")
+    await settle()
+    for namespace, name in (("default", "scheduler"), ("kube-system", "scheduler"), ("shop", "manager")):
+        put_lease(world, namespace, name, "stranger")
+        await settle()
+        assert elector.leader == "other"
+    assert elector.key == "shop/scheduler"
+    assert world.api.requests[-1].options.resource_version == held.metadata.resource_version
+
+
+async def test_an_observer_reads_only_the_leases_of_its_namespace(world):
+    def fail():
+        pytest.fail("the observer has read another Lease")
+
+    for namespace, holder in (("default", ""), ("shop", "a"), ("third", "")):
+        put_lease(world, namespace, "scheduler", holder)
+        put_lease(world, namespace, f"peer-{namespace}", holder)
+    client, clock = Client(world.transport, resources=world.api.resources), world.clock
+    observer = LeaseObserver(client, clock, clock.monotonic, namespace="shop", config=ElectionConfig())
+    await observer.wait_for_lease_state("scheduler", held=True, meanwhile=fail)
+    assert await observer.list_lease_names("peer-") == ["peer-shop"]
+
+
+async def test_a_candidate_outlasts_an_attempt_that_times_out(world):
+    responses = world.api.hold()
+    world.run("a")
+    await world.pass_(12)
+    responses.set()
+    await world.pass_(5)
+    assert world.leading == ["a"]
+
+
+async def test_a_failure_of_the_leader_is_raised_and_not_logged_too(world, caplog):
+    async def fail():
+        raise ValueError("broken")
+
+    client = Client(world.transport, resources=world.api.resources)
+    with pytest.raises(ValueError, match="broken"):
+        await LeaderElector(client, world.clock, SeededRandom(1), name="scheduler", identity="a").run(fail)
+    assert not list_problems(caplog.records)
