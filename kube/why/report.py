@@ -156,7 +156,7 @@ class _UnreadyReportBuilder:
         rows = [row for plural in _CHECKED_BUILT_IN_RESOURCES for row in table.resolve(plural)[:1]]
         rows += (row for row in table.list_storage_version_resources() if row.is_custom)
         rows = [row for row in rows if row.namespaced or not self._namespace]
-        unready = []
+        unready: list[Any] = []
         for row in rows:
             objects = await self._list_objects_of_kind(row)
             if row.is_custom:
