@@ -159,14 +159,14 @@ def test_a_failure_prints_a_short_timeline_and_a_command_that_replays_it_exactly
     assert pattern.findall(run_pytest(tmp_path, *shlex.split(arguments), hash_seed="2")) == runs
 
 
-def test_the_readme_without_its_pre_stop_hook_fails_as_the_guide_shows(tmp_path):
+def test_the_rollout_without_its_pre_stop_hook_fails_as_the_guide_shows(tmp_path):
     def mask(text):
         return re.sub(r"web-[\w-]+|[\d.]+", "_", text)
 
-    example = next(each.text for each in blocks(REPOSITORY / "README.md") if "kube_simulation" in each.text)
+    guide = list(blocks(REPOSITORY / "docs/guides/testing-services.md"))
+    example = next(each.text for each in guide if "preStop" in each.text)
     (tmp_path / "test_web.py").write_text(re.sub(r".*preStop.*\n", "", example))
     output = mask(run_pytest(tmp_path, "--maxfail=3"))
-    guide = blocks(REPOSITORY / "docs/guides/testing-services.md")
     for line in next(each.text for each in guide if each.language == "text").splitlines():
         assert mask(line) in output
 

@@ -72,7 +72,7 @@ def envtest(
 ) -> None:
     """Print a directory with etcd and kube-apiserver binaries for operator tests.
 
-    Use it as: export KUBEBUILDER_ASSETS=$(kube envtest)
+    Set TEST_ASSET_ETCD and TEST_ASSET_KUBE_APISERVER to these two files.
     """
     chosen = [f"--nodes={nodes}", f"--controllers={','.join(controllers)}"]
     if assume_success:

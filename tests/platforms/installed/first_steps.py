@@ -53,10 +53,20 @@ def run(*command):
     return done.stdout
 
 
-def test_the_readme_embeds_a_cluster_and_tests_a_rollout():
-    program, test = re.findall(r"^```python\n(.*?)^```", README, re.MULTILINE | re.DOTALL)
+def list_python_blocks(page):
+    return re.findall(r"^```python\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
+
+
+def test_the_readme_embeds_a_cluster_and_tests_a_pod():
+    program, test = list_python_blocks(README)
     assert run(sys.executable, "-c", program).strip() == "hello, world"
-    Path("test_web.py").write_text(test, encoding="utf-8")
+    Path("test_pod.py").write_text(test, encoding="utf-8")
+    assert " passed" in run(*PYTEST)
+
+
+def test_the_guide_tests_a_rollout():
+    guide = (REPOSITORY / "docs/guides/testing-services.md").read_text(encoding="utf-8")
+    Path("test_web.py").write_text(list_python_blocks(guide)[-1], encoding="utf-8")
     assert " passed" in run(*PYTEST)
 
 
