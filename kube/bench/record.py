@@ -74,7 +74,7 @@ def _add_rows(report: Report, record: RunRecord) -> None:
     for step, measurement in zip(plan.steps, record.measurements, strict=True):
         rows.add_rows(report, step, measurement)
         if measurement.costs and len(plan.steps) > 1:
-            rows.add_costs(report, step.name, measurement.costs, step.total)
+            rows.add_costs(report, step.name, measurement.costs, step.total, has_load=step.has_load)
     if record.pods.watched:
         rows.add_health_rows(report, record.pods)
     if costs := [each.costs for each in record.measurements if each.costs]:

@@ -19,6 +19,7 @@ from kube.bench.reporting.results import (
     Check,
     Failure,
     Row,
+    RunResult,
     Threshold,
     figure,
 )
@@ -44,6 +45,7 @@ _COSTS = {
     "operator peak memory": ("operator: peak memory", "MiB"),
 }
 TOTAL_COSTS = {name: unit for name, unit in _COSTS.values() if name != "requests: writes"}
+_MAIN_TOTALS = TOTAL_COSTS.keys() - {"requests: failed"}
 HEALTH_ROWS = {
     f"{POD_HEALTH}: restarts": "restarts",
     f"{POD_HEALTH}: lost readiness": "times",
@@ -122,10 +124,12 @@ class Measurement:
     """Whether the copies were done without the operator, so that their times say nothing about it."""
 
     lateness: array[float] = field(default_factory=lambda: array("d"))
-    """By how much the generator itself has delayed each arrival. This and the next seven fields locate a bottleneck."""
+    """By how much the generator itself has delayed each arrival. This and the next eight fields locate a bottleneck."""
     is_generator_overloaded: bool = False
     server_demand: float = 0.0
     """The share of the step in which the server had a processor or waited for one."""
+    server_queued: float = 0.0
+    """The part of that share in which it waited."""
     has_seen_pods: bool = False
     operator_running: float = 0.0
     operator_queued: float = 0.0
@@ -235,7 +239,7 @@ def name_total(row: str) -> str:
     return _COSTS[row][0] if row in _COSTS else f"requests: {row.removeprefix('operator ')}"
 
 
-def add_costs(report: Report, step: str, costs: Costs, objects: int) -> None:
+def add_costs(report: Report, step: str, costs: Costs, objects: int, *, has_load: bool = True) -> None:
     """Without a step, adds the rows of the whole run. A request that only some runs make counts as 0 in the others."""
 
     def find_row(name: str, unit: str, **fields: object) -> Row:
@@ -244,6 +248,7 @@ def add_costs(report: Report, step: str, costs: Costs, objects: int) -> None:
         title = f"{step}: {name}" if step else name_total(name)
         row = report.row(title, unit, definition=definition, **fields)
         row.is_incomplete |= costs.is_incomplete
+        row.is_main = title in _MAIN_TOTALS or (name == OPERATOR_WRITES and not has_load)
         return row
 
     chart = f"{step}: requests" if step else "Requests"
@@ -287,7 +292,7 @@ def add_rows(report: Report, step: Step, measurement: Measurement) -> None:
         _add_load_rows(report, step, measurement)
     elif measurement.costs:
         if measurement.time_until_served is not None:
-            row = report.row(f"{step.name}: {TIME_UNTIL_SERVED}", "ms")
+            row = report.row(f"{step.name}: {TIME_UNTIL_SERVED}", "ms", is_main=True)
             row.samples.append(1e3 * measurement.time_until_served)
         row = report.row(f"{step.name}: {COPY_CHANGES}", "per copy")
         row.samples.append(measurement.costs.changes / step.total)
@@ -303,20 +308,23 @@ def _add_load_rows(report: Report, step: Step, measurement: Measurement) -> None
 
     sample = measurement.sample
     if not measurement.is_reaction_unseen:
-        add("throughput", "1/s", sample.rate, better="more", definition=2)
+        add("throughput", "1/s", sample.rate, better="more", definition=2, is_main=step.is_closed_loop)
     if measurement.write_pause is not None:
-        add(WRITE_PAUSE, "ms", 1e3 * measurement.write_pause)
+        add(WRITE_PAUSE, "ms", 1e3 * measurement.write_pause, is_main=True)
     if step.faults:
-        add(WITHOUT_QUORUM, "ms", 1e3 * measurement.without_quorum)
-        add("failed requests", "requests", measurement.failed_requests)
+        add(WITHOUT_QUORUM, "ms", 1e3 * measurement.without_quorum, is_main=True)
+        add("failed requests", "requests", measurement.failed_requests, is_main=True)
     if pods := len(measurement.times[POD_TIMES[-1]]):
-        add("pod throughput", "1/s", pods / measurement.pod_seconds, better="more", definition=2)
-        add("pods", "pods", pods, is_detail=True, chart="Pods that became ready")
+        add(
+            "pod throughput", "1/s", pods / measurement.pod_seconds, better="more", definition=2, is_main=True
+        )
+        add("pods", "pods", pods, is_detail=True, is_main=True, chart="Pods that became ready")
     for name in dict.fromkeys([*_list_times(step), *measurement.times]):
         if ordered := sorted(measurement.times[name]):
             tail = 99 if supports_percentile(len(ordered), 99) else 100
             for column, rank in _list_columns(name, has_operator=bool(measurement.costs)).items():
                 row = add(f"{name} {column}", "ms", _milliseconds(ordered, rank), chart=PERCENTILES)
+                row.is_main = _is_main_time(step, name, measurement)
                 if not supports_percentile(len(ordered), rank):
                     row.too_few_values = len(ordered)
                 row.is_detail = (
@@ -353,6 +361,31 @@ def _is_result(step: Step, name: str) -> bool:
     return name in (COPY_READY, COPY_GONE, REQUEST_TO_READY)
 
 
+def _is_main_time(step: Step, name: str, measurement: Measurement) -> bool:
+    if name == WATCH_LAG:
+        return bool(step.watchers or step.faults)
+    if name in LATENCIES.values():
+        has_readers = bool(step.readers.get or step.readers.list)
+        is_timed = any(measurement.times.get(each) for each in (COPY_READY, COPY_GONE))
+        return step.is_closed_loop or has_readers or not (is_timed or measurement.is_reaction_unseen)
+    return name not in POD_TIMES
+
+
+def select_main_rows(result: RunResult) -> list[Row]:
+    """A threshold makes its row a main one, with the other percentiles of the same time."""
+    limited = {each.row for each in result.thresholds}
+    lines = {_split_name(row)[0] for row in result.rows if row.is_main or row.name in limited}
+    return [row for row in result.rows if _split_name(row)[0] in lines]
+
+
+def _split_name(row: Row) -> tuple[str, str]:
+    """Returns the row's line and column in a summary."""
+    if row.chart != PERCENTILES:
+        return row.name, "value"
+    line, _, column = row.name.rpartition(" ")
+    return line, column
+
+
 def supports_percentile(count: int, rank: float) -> bool:
     """A percentile needs a value above it, or it is only another name for the maximum."""
     return rank == 100 or round(count * (100 - rank), 6) >= 100
@@ -366,7 +399,7 @@ def summarize(rows: list[Row]) -> list[list[str]]:
     """Returns a table with the percentiles of each time on one line. Each cell has the median and the spread of the runs."""
     lines: dict[tuple[str, str], dict[str, str]] = defaultdict(dict)
     for row in rows:
-        name, column = row.name.rsplit(" ", 1) if row.chart == PERCENTILES else (row.name, "value")
+        name, column = _split_name(row)
         lines[name, row.mark(row.unit)][column] = "" if row.too_few_values else row.format_with_spread()
     columns = [each for each in ("value", *COLUMNS) if any(cells.get(each) for cells in lines.values())]
     body = [[name, *(cells.get(each, "") for each in columns), unit] for (name, unit), cells in lines.items()]

@@ -206,11 +206,16 @@ def _add_limit(report: Report, passed: RateTrial | None, failed: RateTrial) -> N
     result.facts["Limit"] = search.describe_limit(passed, failed)
     for row in result.rows:
         row.is_detail = True  # two searches end at different rates
-    if passed is None:
+    if failed.bottleneck == search.MACHINE:
+        result.invalid.append(
+            "the machine was too busy to find the limit: stop its other work, and try again"
+        )
+    elif passed is None:
         result.add_guarantee("limit", Check("fails", f"not even {failed.rate:g}/s passes: {failed.failure}"))
     else:
-        row = report.row("limit: rate", "1/s", better="more", is_incomplete=failed.is_lower_bound)
-        row.samples.append(passed.rate)
+        row = report.row("limit: rate", "1/s", better="more", is_main=True, definition=2)
+        row.is_incomplete = failed.is_lower_bound
+        row.samples.append(passed.served)
 
 
 def _borrow_cluster(report: Report, plan: Plan, options: RunOptions) -> RunOnce:

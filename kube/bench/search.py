@@ -26,6 +26,9 @@ MOST_GROWTH = 0.05
 SATURATED = 0.97
 NEARLY_SATURATED = 0.9
 """On a loaded machine, a server that keeps up can be this busy, because it waits for a processor at each wake-up."""
+STARVED = 0.4
+"""A process that waits this long for a processor shares it with strangers. Three of our own on two cores wait for a third."""
+MACHINE = "the machine"
 OPERATOR = "the operator"
 CLUSTER = "the cluster"
 PROXY = "the operator's proxy"
@@ -111,6 +114,9 @@ def _find_bottleneck(measurement: Measurement, times: list[float], rank: int) ->
     """A process that waits for a processor is as busy as one that has it. So other load can't hide a bottleneck."""
     total = percentile(times, rank)
     late = percentile(measurement.lateness, rank)
+    for name, queued in (("the server", measurement.server_queued), (OPERATOR, measurement.operator_queued)):
+        if queued > STARVED:
+            return MACHINE, f"{name} waited for a processor for {min(queued, 1):.0%} of the time", True
     if measurement.is_generator_overloaded:
         return GENERATOR, "it had no time to spare", True
     if late > total / 2:
@@ -141,8 +147,10 @@ def _find_bottleneck(measurement: Measurement, times: list[float], rank: int) ->
 
 def describe_limit(passed: RateTrial | None, failed: RateTrial) -> str:
     cause = f"At {failed.rate:g}/s, {failed.bottleneck} was the bottleneck: {failed.evidence}"
+    if failed.bottleneck == MACHINE:
+        return f"no verdict. {cause}"
     if passed is None:
         return f"none. {cause}"
     if failed.is_lower_bound:
-        return f"at least {passed.rate:g}/s, which is only a lower bound. {cause}"
-    return f"{passed.rate:g}/s. {cause}"
+        return f"at least {passed.served:g}/s, which is only a lower bound. {cause}"
+    return f"{passed.served:g}/s. {cause}"

@@ -5,6 +5,7 @@ import re
 import shlex
 import sys
 import time
+from argparse import Namespace
 from collections import Counter
 from pathlib import Path
 
@@ -56,13 +57,25 @@ def list_alarms(result):
 
 @pytest.mark.long
 @pytest.mark.usefixtures("brief")
-def test_a_correct_operator_goes_through_its_whole_life_without_an_alarm():
+def test_a_correct_operator_goes_through_its_whole_life_without_an_alarm(capsys):
     result = measure_life(
         UPDATE, "--quiet=2", "--expect=p99 <= 1h", "--expect=restart: time until served <= 1h"
     )
     medians = read_medians(result)
     assert list(result.steps) == ["create", "update", "idle", "restart", "delete"]
     assert (len(result.checks), list_alarms(result)) == (6, [])
+    assert not [note for note in result.notes if "behind" in note]
+    result.settings.clear()  # only the worker turns their paths into text
+    command.publish(result, Namespace(output="text", results=Path("results")))
+    printed = capsys.readouterr().out.splitlines()
+    assert all(line.startswith("Holds: ") for line in printed[:6])
+    table = printed[7 : printed.index("These are the main rows. The files have all, and so has -o wide.")]
+    assert [line.partition("  ")[0] for line in table if not line.startswith("operator: ")] == [
+        *("create: copy ready", "update: copy ready", "idle: operator writes", "restart: time until served"),
+        *("restart: operator writes", "delete: copy gone", "requests: all"),
+    ]
+    command.publish(result, Namespace(output="wide", results=Path("results")))
+    assert "create: operator patch pages/status" in capsys.readouterr().out
     # An object is ready or gone only after its last write, so these don't depend on --quiet.
     assert [medians[f"{step}: operator writes"] for step in result.steps] == [2, 1, 0, 0, 1]
     assert medians["requests: patch pages/status"] == 2
@@ -87,6 +100,12 @@ def test_an_operator_that_rewrites_its_objects_at_its_start_is_named(fault, alar
     result = measure_life(faults=[fault], file=str(save_steps(PAGE, {"restart": "a"}, until="Ready")))
     assert re.match(alarm or "$", "".join(list_alarms(result)))
     assert read_medians(result)["restart: operator writes"] >= 0.75
+
+
+@pytest.mark.long
+def test_an_operator_that_leaves_its_children_behind_is_named():
+    result = measure_life(faults=["applies"], file=str(save_steps(PAGE, {"delete": "a"}, until="Ready")))
+    assert [note for note in result.notes if "the operator has left 4 configmaps behind" in note]
 
 
 @pytest.mark.long

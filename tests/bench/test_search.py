@@ -80,7 +80,7 @@ def test_a_threshold_below_the_time_of_a_single_copy_has_no_rate():
         ({}, search.OPERATOR, False),
         ({"operator_running": 0.95}, search.OPERATOR, False),
         ({"operator_running": 0.2, "operator_queued": 0.3, "server_demand": 0.6}, search.OPERATOR, False),
-        ({"operator_running": 0.4, "operator_queued": 0.55}, search.OPERATOR, True),
+        ({"operator_running": 0.65, "operator_queued": 0.3}, search.OPERATOR, True),
         ({"proxy_demand": 0.9}, search.PROXY, True),
         ({"proxy_demand": 0.5, "proxy_delay": 0.3}, "the operator or its proxy", True),
         ({"has_seen_pods": True}, search.OPERATOR, False),
@@ -99,6 +99,23 @@ def test_the_bottleneck_follows_from_where_the_time_went(fields, bottleneck, is_
     passed = judge(19, 10, 2, queue(19, 10, 20))
     assert (failed.bottleneck, failed.is_lower_bound) == (bottleneck, is_lower_bound)
     assert ("only a lower bound" in search.describe_limit(passed, failed)) == is_lower_bound
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [{"server_demand": 0.99, "server_queued": 0.6}, {"operator_running": 0.4, "operator_queued": 0.55}],
+)
+def test_a_starved_machine_gives_no_verdict(fields):
+    failed = judge(40, 10, 2, queue(40, 10, 20, **fields))
+    for passed in (judge(19, 10, 2, queue(19, 10, 20)), None):
+        assert search.describe_limit(passed, failed).startswith("no verdict. At 40/s, the machine")
+
+
+@pytest.mark.parametrize(("rate", "limit"), [(19, "19/s."), (20.8, "20/s.")])
+def test_the_limit_is_no_more_than_was_served(rate, limit):
+    passed = judge(rate, 10, 2, queue(rate, 10, 20))
+    assert not passed.failure
+    assert search.describe_limit(passed, judge(40, 10, 2, queue(40, 10, 20))).startswith(limit)
 
 
 def test_a_pause_of_the_server_is_not_blamed_for_the_operators_backlog():
@@ -123,7 +140,8 @@ def test_without_an_operator_the_search_finds_the_clusters_limit_and_plots_it(fa
     [limit] = [row for row in result.rows if not row.is_detail and row.name != "server: peak memory"]
     assert (limit.name, limit.median, limit.is_incomplete) == ("limit: rate", pytest.approx(5, rel=0.1), True)
     assert "the cluster was the bottleneck" in overview.render_markdown(result)
-    assert result.steps["create"].endswith(f"at {limit.median:g}/s")
+    [best] = [each for each in result.search.trials if not each.failure and each.served == limit.median][-1:]
+    assert result.steps["create"].endswith(f"at {best.rate:g}/s")
     assert [each.outcome for each in result.check_thresholds()] == ["holds"]
     plot = ET.fromstring(page.plot(result))
     assert len(plot.findall(".//{*}circle")) == len(result.search.trials)

@@ -126,7 +126,10 @@ def judge(before: Row, after: Row, level: float, *, is_paired: bool, drift: floa
         drift = AMOUNT_DRIFT if after.unit in AMOUNTS else SPEED_DRIFT
         may_be_worse = loss.change > log(1 + SUSPECT_LOSS)
     if abs(loss.change) < log(1 + LEAST_CHANGE) or loss.p_beyond(1) >= level:
-        return ("no verdict", SCATTER) if may_be_worse else ("noise", "")
+        if may_be_worse:
+            return "no verdict", SCATTER
+        # An unconfirmed gain is no doubt, because the row is not worse. But a large one is no noise either.
+        return "no verdict" if loss.change < -log(1 + TOLERATED_LOSS) else "noise", ""
     if loss.p_beyond(drift) >= level:
         return "no verdict", DRIFT
     return "worse" if loss.change > 0 else "better", ""

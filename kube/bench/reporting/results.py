@@ -38,6 +38,8 @@ class Row(Struct):
     """Selects the row's colour in a chart that compares two sides."""
     is_detail: bool = False
     """The row only explains the others, so a change in it is neither better nor worse."""
+    is_main: bool = False
+    """`kube bench run` prints the row even without ``-o wide``."""
     too_few_values: int = 0
     """The number of values, if it is too low for this percentile. The row is then their maximum, and is not shown."""
     is_incomplete: bool = False
@@ -93,6 +95,11 @@ class RateTrial(Struct):
     evidence: str = ""
     is_lower_bound: bool = False
     """Whether something other than the operator's own capacity has caused the failure."""
+
+    @property
+    def served(self) -> float:
+        """A trial can pass slightly above the capacity, because its backlog grows too slowly to be seen."""
+        return float(f"{min(self.rate, self.throughput):.3g}")
 
 
 class Search(Struct):

@@ -17,6 +17,7 @@ from kube.bench.inputs.sources import get_map
 from kube.bench.processes import HAS_PROC
 from kube.bench.reporting.results import Check
 from kube.bench.rows import COPY_READY, Costs, Measurement
+from kube.bench.running.abandoned import count_abandoned
 from kube.bench.running.operator_process import OperatorProcess
 from kube.bench.running.operator_proxy import OperatorProxy, ProxyUsage
 from kube.bench.running.request_counts import AuditedRequest
@@ -43,6 +44,8 @@ class OperatorSteps:
         self._changes = run.observer.changes
         self._requests: list[AuditedRequest] = []
         """Those of the current step."""
+        self._created: set[AuditedRequest] = set()
+        """The requests of all steps that have created an object."""
         self._writes = 0
         self._version_at_start = 0
         self._is_restless = False
@@ -80,7 +83,23 @@ class OperatorSteps:
             measurement.costs.proxy_time = usage.running if HAS_PROC else None
         if step.idle:
             measurement.guarantees["idle"] = self._judge_idle(step)
+        if step.delete and not self._has_copies():
+            self._name_abandoned_children(step, measurement)
         return measurement
+
+    def _has_copies(self) -> bool:
+        queries = {self._run.prepared.find_template(each).query for each in self._plan.steps}
+        return any(self._run.observer.objects.get(each) for each in queries)
+
+    def _name_abandoned_children(self, step: Step, measurement: Measurement) -> None:
+        """It is no failure, because an operator may keep a volume on purpose. A single object may be shared."""
+        left = count_abandoned(self._run.prepared.target.endpoint, self._created)
+        if left.total() > 1 and 2 * left.total() >= step.total:
+            listed = ", ".join(f"{count:,} {name}" for name, count in left.most_common())
+            measurement.notes.append(
+                f"the operator has left {listed} behind, although all copies are gone. "
+                "Give its objects an owner reference, or delete them in a finalizer."
+            )
 
     def _measure_proxy(self, since: ProxyUsage = _UNUSED) -> ProxyUsage:
         now = self._proxy.measure_usage() if self._proxy else _UNUSED
@@ -290,6 +309,7 @@ class OperatorSteps:
         """Reads the new requests. The result grows with each write."""
         requests = self._operator.log.read_new_requests()
         self._requests += requests
+        self._created.update(each for each in requests if each.is_write and each.status == 201)
         self._writes += sum(each.is_write for each in requests)
         return self._writes
 
