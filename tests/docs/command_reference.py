@@ -1,11 +1,15 @@
 """Generates docs/reference/commands.md from the commands' declarations."""
 
+import argparse
 import inspect
 import re
 from collections.abc import Iterator
+from pathlib import Path, PurePosixPath
 
 import click
 
+from kube.bench.harness import build_parser
+from kube.cli.bench import run
 from kube.cli.main import kube
 
 HEAD = """# The command line
@@ -17,10 +21,11 @@ This page is generated from the code. The command is installed as `kube`, and as
 | start and stop a cluster | [`kube up`](#kube-up), [`kube down`](#kube-down) |
 | find out why a pod does not run | [`kube why`](#kube-why) |
 | replace envtest or kind | [`kube envtest`](#kube-envtest), [`kube kind`](#kube-kind) |
+| measure a manifest or an operator | [`kube bench run`](#kube-bench-run) |
 | find an operator's bugs | [`kube shake`](#kube-shake) |
 | ask what a failure or a change would do to a cluster | [`kube simulate`](#kube-simulate) |
 
-An option that several commands share is described once, and linked from the others. `kube help COMMAND` shows all of a command's options in a terminal.
+An option that several commands share is described once, and linked from the others. `kube help COMMAND` shows a command's options in a terminal.
 For completion with the Tab key, add a line to your shell's startup file:
 
 | Shell | Line |
@@ -59,6 +64,20 @@ def describe_options(options: list[click.Option], path: str, first_use: dict[str
         yield f"Shared options: {', '.join(links)}"
 
 
+def describe_bench_run() -> Iterator[str]:
+    """This command has a parser of its own."""
+    rows = []
+    for action in build_parser("run", run)._actions:
+        if action.help != argparse.SUPPRESS and action.dest != "help":
+            value = action.metavar or "|".join(map(str, action.choices or ())) or action.dest.upper()
+            usage = f"{', '.join(action.option_strings)} {'' if action.nargs == 0 else value}".strip()
+            meaning = action.help % {"default": PurePosixPath(*Path(str(action.default)).parts)}
+            rows.append(f"| `{usage.replace('|', r'\|')}` | {text(meaning)} |")
+    yield "## kube bench run"
+    yield from map(text, run.__doc__.splitlines()[:1])
+    yield "\n".join(("| Option | Meaning |", "|---|---|", *rows))
+
+
 def sections(command: click.Command, path: str, first_use: dict[str, str]) -> Iterator[str]:
     context = click.Context(command)
     if path != "kube":
@@ -71,6 +90,8 @@ def sections(command: click.Command, path: str, first_use: dict[str, str]) -> It
             yield f"```{paragraph[1:]}\n```" if is_verbatim else text(paragraph)
         options = [each for each in command.params if isinstance(each, click.Option) and not each.hidden]
         yield from describe_options(options, path, first_use)
+    if path == "kube bench":
+        yield from describe_bench_run()
     if isinstance(command, click.Group):
         for name in command.list_commands(context):
             yield from sections(command.get_command(context, name), f"{path} {name}", first_use)
