@@ -11,7 +11,7 @@ from abc import abstractmethod
 from decimal import Decimal
 from enum import Enum
 from fractions import Fraction
-from typing import Any, Final, Self
+from typing import Any, Final, Self, overload
 
 type Number = int | float | Decimal
 
@@ -56,7 +56,13 @@ class Amount(str):
     def __add__(self, other: object) -> Any:
         if self._is_prose(other):
             return f"{self}{other}"
-        return self._with_units(self._require_units(self) + self._require_units(other))
+        return self._combine(other, self._require_units(self) + self._require_units(other))
+
+    def _combine(self, other: object, units: int) -> Self:
+        """As in Go, zero takes the other operand's style, so that a total that starts there keeps its ``Gi``."""
+        if type(other) is type(self) and not self._require_units(self):
+            return other._with_units(units)  # noqa: SLF001  # the same class
+        return self._with_units(units)
 
     def __radd__(self, other: object) -> Any:
         return f"{other}{self}" if self._is_prose(other) else self + other
@@ -66,7 +72,7 @@ class Amount(str):
         return isinstance(other, str) and not _AMOUNT_PATTERN.fullmatch(other)
 
     def __sub__(self, other: object) -> Self:
-        return self._with_units(self._subtract(other))
+        return self._combine(other, self._subtract(other))
 
     def __rsub__(self, other: object) -> Self:
         return self._with_units(-self._subtract(other))
@@ -77,8 +83,23 @@ class Amount(str):
     def __rmul__(self, factor: Number) -> Self:  # type: ignore[override]  # it does not repeat the string
         return self * factor
 
-    def __truediv__(self, divisor: Number) -> Self:
+    @overload
+    def __truediv__(self, divisor: Number) -> Self: ...
+    @overload
+    def __truediv__(self, divisor: str) -> float: ...
+    def __truediv__(self, divisor: Number | str) -> Self | float:
+        if isinstance(divisor, str):
+            return self._require_units(self) / self._require_units(divisor)
         return self._with_units(round(self._require_units(self) / _to_fraction(divisor)))
+
+    def __mod__(self, other: object) -> Self:
+        return self._with_units(self._require_units(self) % self._require_units(other))
+
+    def __neg__(self) -> Self:
+        return self._with_units(-self._require_units(self))
+
+    def __abs__(self) -> Self:
+        return self._with_units(abs(self._require_units(self)))
 
 
 def _to_fraction(number: object) -> Fraction:

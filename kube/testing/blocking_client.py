@@ -5,7 +5,8 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from typing import Self
 
-from kube.client.kubeconfig.kubeconfig import Kubeconfig
+from kube.client.kubeconfig.environment import CURRENT_POD
+from kube.client.kubeconfig.kubeconfig import Kubeconfig, load
 from kube.sdk.client import Client
 from kube.testing.blocking import (
     BlockingProxy,
@@ -27,6 +28,8 @@ class BlockingClient(BlockingProxy):
         cls, path: str | os.PathLike[str] | Kubeconfig | None = None, *, context: str | None = None
     ) -> Self:
         """Like ``Client.from_kubeconfig``. The client has a thread, so use it in a ``with`` block or call ``close``."""
+        if path is None and CURRENT_POD.get() is not None:
+            path = load()  # pod.client works only on the cluster's loop
         client = cls(Client.from_kubeconfig(path, context=context), LoopThread())
         client._parts = parts = ExitStack()
         parts.enter_context(client._thread.run_in_background())

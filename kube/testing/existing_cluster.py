@@ -12,6 +12,7 @@ import pytest
 
 from kube.api.helpers.nodes import is_node_ready
 from kube.api.types.core_v1 import Node
+from kube.base.clock import SystemClock
 from kube.cluster.config import ClusterConfig
 from kube.cluster.manifests import apply_to_new_store
 from kube.existing.handle import REFUSAL, GuardError, GuardProcess
@@ -41,6 +42,7 @@ class ExistingServer(KubeServer):
     def __init__(self, guard: GuardProcess) -> None:
         super().__init__()
         self._guard = guard
+        self._since = SystemClock().now()
         self.kubeconfig = guard.addresses.kubeconfig
         self.url = guard.addresses.url
         self.requests = guard.open_log()
@@ -67,7 +69,9 @@ class ExistingServer(KubeServer):
         return ".".join(self.client.version()["gitVersion"].removeprefix("v").split(".")[:2])
 
     def _observe(self) -> ReportedCluster:
-        return ReportedCluster(self._thread.call, self._async_client, lambda: list(self.requests), None)
+        return ReportedCluster(
+            self._thread.call, self._async_client, lambda: list(self.requests), None, self._since
+        )
 
     def _call(self, method: str, /, *arguments: Any, **keywords: Any) -> Any:
         __tracebackhide__ = True

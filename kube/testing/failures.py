@@ -29,17 +29,20 @@ class ReportedCluster:
         client: Client,
         list_requests: Callable[[], Sequence[LoggedRequest]],
         own: Cluster | None,
+        since: float = 0.0,
     ) -> None:
-        """``run`` calls a coroutine function on the cluster's loop. ``own`` is None for an existing cluster."""
+        """``run`` calls a coroutine function on the cluster's loop. For an existing cluster, ``own`` is None, and
+        ``since`` is the time at which the fixture connected.
+        """
+        self._since = since
         self._run = run
         self._client = client
         self._list_requests = list_requests
         self._own = own
 
     def describe(self) -> str:
-        return str(
-            self._run(describe_unready_objects, self._client, self._client.logs, self._list_requests())
-        )
+        client, requests = self._client, self._list_requests()
+        return str(self._run(describe_unready_objects, client, client.logs, requests, self._since))
 
     def save(self, folder: Path, report: str) -> None:
         """Raises ApiError or OSError."""

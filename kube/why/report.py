@@ -16,6 +16,7 @@ from kube.api.resources import Resource
 from kube.api.types.core_v1 import Event, Pod, Secret
 from kube.apimachinery import fields, serializer
 from kube.apimachinery.errors import ApiError
+from kube.apimachinery.time import to_seconds
 from kube.base.text import escape_for_terminal
 from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
@@ -71,10 +72,10 @@ async def describe_last_state(
 
 
 async def describe_unready_objects(
-    client: TypedClient, logs: Logs, requests: Iterable[AnsweredRequest] = ()
+    client: TypedClient, logs: Logs, requests: Iterable[AnsweredRequest] = (), since: float = 0.0
 ) -> str:
     """Describes all namespaces, with the likeliest causes of a failure first: refused requests, unready objects,
-    the other custom resources, warnings, and what was only simulated.
+    the other custom resources, warnings, and what was only simulated. Objects from before ``since`` are only named.
     """
     report = _UnreadyReportBuilder(client, logs, "")
     if refusals := summarize_refusals(requests):
@@ -86,13 +87,18 @@ async def describe_unready_objects(
         # Skip objects that belong to an unready workload. The workload's description already shows one of its
         # pods.
         roots = [each for each in unready if not _owner_uids(each) & workloads]
+        older = [each for each in roots if _is_older(each, since)]
+        roots = [each for each in roots if not _is_older(each, since)]
         for each in roots[:HEIGHT]:
             await report.add_object(each)
         report.omitted = len(roots[HEIGHT:])
         shown = {each.metadata.uid for each in unready}
         custom = [each for each in report.custom_objects if each.metadata.uid not in shown]
+        custom.sort(key=lambda each: _is_older(each, since))
         if custom:
             report.add_custom_objects(custom)
+        if older:
+            report.add_older_objects(older)
         if not report.blocks:
             report.blocks.append(["All objects are ready."])
         others = [each for each in report.warnings if each.involved_object.uid not in shown]
@@ -100,6 +106,11 @@ async def describe_unready_objects(
             report.blocks.append(["Warnings about other objects:", *_format_warnings(others, named=True)])
         report.blocks += ([line] for line in _describe_stand_ins(report.pods))
     return report.render()
+
+
+def _is_older(obj: Any, since: float) -> bool:
+    """A timestamp has whole seconds."""
+    return bool(since) and to_seconds(obj.metadata.creation_timestamp) < int(since)
 
 
 class _UnreadyReportBuilder:
@@ -173,6 +184,12 @@ class _UnreadyReportBuilder:
             title = self._name_object(each.kind, each.metadata.namespace, each.metadata.name)
             lines.append(f"{title}: {' '.join(map(str.strip, _describe_status(each)))}")
         self.blocks.append(_format_list("Custom resources that report no problem:", lines))
+
+    def add_older_objects(self, objects: Iterable[Any]) -> None:
+        titles = [
+            self._name_object(each.kind, each.metadata.namespace, each.metadata.name) for each in objects
+        ]
+        self.blocks.append(_format_list("Not ready, but older than this test:", titles))
 
     def _name_object(self, kind: str, namespace: str, name: str) -> str:
         self._names.add(title := _format_title(kind, namespace, name))

@@ -1,6 +1,6 @@
 """Summarizes the requests that the API server has refused. An operator usually only retries them, in silence."""
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterable
 from http import HTTPStatus
 from typing import Final, Protocol
@@ -24,21 +24,25 @@ class AnsweredRequest(Protocol):
     @property
     def namespace(self) -> str: ...
     @property
+    def name(self) -> str: ...
+    @property
     def status(self) -> int: ...
 
 
 def summarize_refusals(requests: Iterable[AnsweredRequest]) -> list[str]:
     """Returns a line for each user, verb, resource and status. Denials come first, and then the most frequent."""
-    counts = Counter(
-        (each.status, each.user, each.verb, _format_target(each)) for each in requests if _is_refused(each)
-    )
+    names: defaultdict[tuple[int, str, str, str], list[str]] = defaultdict(list)
+    for each in filter(_is_refused, requests):
+        names[each.status, each.user, each.verb, _format_target(each)].append(each.name)
     lines = []
-    for key in sorted(counts, key=lambda key: (key[0] != HTTPStatus.FORBIDDEN, -counts[key])):
+    for key in sorted(names, key=lambda key: (key[0] != HTTPStatus.FORBIDDEN, -len(names[key]))):
         status, user, verb, target = key
         phrase = HTTPStatus(status).phrase if status in HTTPStatus else "Error"
         line = f"{status} {phrase}: {user or 'an unknown user'}: {verb} {target}"
-        if counts[key] > 1:
-            line += f" ({counts[key]} times)"
+        if names[key][-1]:
+            line += f", {'such as' if len(set(names[key])) > 1 else 'named'} {names[key][-1]}"
+        if len(names[key]) > 1:
+            line += f" ({len(names[key])} times)"
         lines.append(line)
     return lines
 

@@ -41,6 +41,9 @@ def test_arithmetic_is_numeric():
     assert Quantity("1") * 0.1 == Quantity("1") / 10 == "100m"
     assert sum([Duration("45m"), Duration("30m")]) - timedelta(minutes=5) == "1h10m0s"
     assert Duration("1h") / 4 < "1h"
+    assert Quantity("0") + Quantity("1Gi") == "1Gi"
+    assert Quantity("1Gi") / Quantity("256Mi") == Duration("1h") / "15m" == 4
+    assert (-Quantity("1Gi"), abs(Quantity("-1")), Quantity("1Gi") % "300Mi") == ("-1Gi", "1", "124Mi")
 
 
 @pytest.mark.parametrize(

@@ -167,7 +167,20 @@ async def test_refused_requests_come_first_and_routine_errors_are_left_out(kube_
     first, denied, invalid = (await describe(kube_cluster)).splitlines()
     assert (first, denied) == ("Refused requests:", "  403 Forbidden: ada: list nodes")
     assert invalid.startswith("  422 ")
-    assert invalid.endswith("create configmaps in default (2 times)")
+    assert invalid.endswith("create configmaps in default, named NOT VALID (2 times)")
+
+
+async def test_older_objects_come_last_and_without_details(kube_cluster: Cluster) -> None:
+    client = kube_cluster.client
+    spec = {"nodeSelector": {"no": "such"}, "containers": [{"name": "main", "image": "web"}]}
+    await client.apply(manifest("Pod", "theirs", spec=spec))
+    await kube_cluster.advance(5)
+    since = kube_cluster.system.clock.now()
+    await client.apply(manifest("Pod", "mine", spec=spec))
+    lines = (await describe_unready_objects(client, client.logs, since=since)).splitlines()
+    assert lines[0].startswith("Pod default/mine")
+    assert lines[lines.index("Not ready, but older than this test:") + 1] == "  Pod default/theirs"
+    assert sum("theirs" in each for each in lines) == 1
 
 
 async def test_every_custom_resource_is_shown_and_a_failed_one_first(kube_cluster: Cluster) -> None:

@@ -23,6 +23,7 @@ from kube.client.kubeconfig.environment import CURRENT_POD, NO_ADDRESS, PodAcces
 from kube.client.kubeconfig.in_cluster import SERVICE_ACCOUNT_DIR
 from kube.cri.programs.context import ContainerContext
 from kube.sdk.programs.endings import end_tasks
+from kube.sdk.programs.library_defaults import begin_container, separate_defaults
 
 _NO_KUBECONFIG: Final = str(Path(os.devnull, re.sub(r"\W+", "-", NO_ADDRESS)))
 """kubectl fails for a path below a file, and prints it. For a missing file, it would try localhost:8080."""
@@ -48,6 +49,7 @@ def enter_pod(context: ContainerContext, connect: Callable[[ContainerContext], A
     assert main is not None
     context.on_end.append(partial(end_tasks, access, context, main))
     _add_hooks()
+    begin_container()
     CURRENT_POD.set(access)
 
 
@@ -79,6 +81,7 @@ def _refuse_effect(pod: PodAccess, event: str, arguments: tuple[Any, ...]) -> No
 def _check_file(pod: PodAccess, path: Any, *_: object) -> None:
     if isinstance(path, int):
         return
+    separate_defaults()
     path = os.fsdecode(path)
     if _is_host_service_account(path) or (_is_host_kubeconfig(path) and not _may_use(pod, path)):
         remedy = 'use pod.client, or give the client the file pod.environment["KUBECONFIG"]'

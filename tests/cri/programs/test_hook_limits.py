@@ -42,7 +42,9 @@ async def run(cluster, name, *steps, **container):
 async def test_a_container_reads_no_file_of_an_earlier_one_and_the_file_is_kept(tmp_path):
     create = "sqlite3.connect('db').execute('create table notes (text)').rowcount"
     async with start_cluster(tmp_path) as cluster:
-        writes = [f"open({path!r}, 'w').write('a')" for path in ("state", "own", "edited", "/kube-test-kept/a")]
+        writes = [
+            f"open({path!r}, 'w').write('a')" for path in ("state", "own", "edited", "/kube-test-kept/a")
+        ]
         await run(cluster, "first", create, *writes, "open('log', 'a').write('a')")
         (tmp_path / "code/edited").write_text("by the user")
         assert await run(

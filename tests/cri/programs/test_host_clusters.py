@@ -5,6 +5,8 @@ import os
 import subprocess
 import sys
 from functools import partial
+from importlib import import_module
+from inspect import isawaitable
 
 import pytest
 
@@ -18,6 +20,7 @@ from kube import (
     write_kubeconfig,
 )
 from kube.sdk.programs import host_clusters
+from kube.testing import BlockingClient
 from tests.cri.programs.workloads import build_pod
 from tests.platforms.home import home_variables
 
@@ -107,6 +110,42 @@ async def test_a_default_kubeconfig_that_leads_to_the_pods_cluster_stays_readabl
         return own.read_text()
 
     assert await run_in_pod(read, listen=LOOPBACK, prepare=lambda it: write_kubeconfig(own, it.kubeconfig()))
+
+
+async def test_a_blocking_client_in_a_pod_reaches_the_pods_cluster(own):
+    def list_nodes_blocking():
+        with BlockingClient.from_kubeconfig() as client:
+            return client.list("nodes")
+
+    with pytest.raises(ForbiddenError, match="serviceaccount:default:default"):
+        await run_in_pod(lambda _: asyncio.to_thread(list_nodes_blocking), listen=LOOPBACK)
+    with pytest.raises(KubeconfigError, match="pass listen="):
+        await run_in_pod(lambda _: asyncio.to_thread(list_nodes_blocking))
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("name", ["kubernetes", "kubernetes_asyncio"])
+async def test_a_pod_and_its_host_dont_share_the_official_clients_default(own, name, monkeypatch):
+    library = import_module(name)
+    monkeypatch.setattr(library.client.Configuration, "_default", None)
+
+    async def load(path):
+        if isawaitable(loading := library.config.load_kube_config(str(path))):
+            await loading
+
+    def get_server():
+        return library.client.Configuration.get_default_copy().host
+
+    async def configure(pod):
+        before = get_server()
+        await load(pod.environment["KUBECONFIG"])
+        return before, get_server(), load_kubeconfig().connection().server
+
+    await load(own)
+    before, after, of_pod = await run_in_pod(configure, listen=LOOPBACK)
+    assert before.endswith(".invalid")
+    assert after == of_pod
+    assert get_server() == load_kubeconfig(own).connection().server
 
 
 async def test_a_pod_cant_load_the_hosts_service_account(tmp_path, monkeypatch):
