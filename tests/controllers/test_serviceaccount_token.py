@@ -96,3 +96,9 @@ async def test_a_secret_belongs_to_the_account_of_its_namespace():
     assert stepper.remove(account) == ["shop/t"]
     assert await stepper.reconcile("shop/t") == f"{GET}, delete secrets/t"
     assert (stepper.namespaces, stepper.deleted_uids) == ({"shop"}, ["7"])
+
+
+async def test_a_filled_secret_names_the_uid_of_its_account():
+    stepper = Stepper(SIGNING, vary(SECRET, metadata={"annotations": {ACCOUNT_NAME: "robot"}}), ACCOUNT)
+    await stepper.reconcile("default/t")
+    assert stepper.written.metadata.annotations[ACCOUNT_UID] == "1"

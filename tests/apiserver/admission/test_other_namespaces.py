@@ -27,6 +27,7 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.admission.plugins.pod_resize import PodResizeValidator
 from kube.apiserver.admission.plugins.priority import PriorityAdmissionPlugin
+from kube.apiserver.admission.plugins.resource_quota import _counts_against_quota
 from kube.apiserver.admission.plugins.simulated_exits import SimulatedExits, SimulatedExitsPlugin
 from kube.base.chance import SeededRandom
 from tests.apiserver.admission.test_namespace_plugins import devices
@@ -105,6 +106,16 @@ async def test_a_reader_remembers_an_object_and_reads_the_store_only_if_the_cach
     assert (await reader.get_cached_or_live("third", "default")).metadata.namespace == "third"
 
 
+async def test_a_reader_finds_the_objects_with_all_values_of_an_index(api):
+    def index(obj):
+        return obj.metadata.namespace, f"named {obj.metadata.name}"
+
+    for namespace, name in (("shop", "a"), ("shop", "b"), ("third", "a")):
+        await create(api, build(ConfigMap, name), namespace)
+    found = await CachedObjectReader(api.stores["", "configmaps"]).list_by_index(index, "shop", "named a")
+    assert [*map(index, found)] == [("shop", "named a")]
+
+
 @pytest.mark.parametrize("is_cached", [True, False])
 async def test_a_pod_gets_the_service_account_of_its_namespace(api, monkeypatch, is_cached):
     if is_cached:
@@ -166,7 +177,7 @@ async def test_a_pod_and_its_claim_are_charged_once_to_the_quota_of_their_namesp
     )
     await create_quotas(api, f"requests.{gpu}")
     user = await create(api, pod(containers=[CONTAINER | {"resources": {"limits": {gpu: "1"}}}]))
-    await create(api, devices("made", 1, user), "third")  # this pod is in another namespace
+    await create(api, devices("copy", 1, user), "third")  # this pod is in another namespace
     await create(api, devices("made", 1, user))
     assert await read_usage(api, f"requests.{gpu}") == ["0", "1", "1"]
     await create(api, devices("more", 1, user))
@@ -181,6 +192,7 @@ async def test_events_are_never_charged(api):
     words = dict.fromkeys(("reason", "action", "reportingController", "reportingInstance"), "a")
     await create(api, build(NewEvent, "b", **about, **words))
     assert await read_usage(api, "count/events.events.k8s.io") == ["0"] * 3
+    assert _counts_against_quota(vary(build_context(api, Event()), resource={"group": "example.com"}))
 
 
 async def test_a_pod_group_needs_the_workload_of_its_namespace(api):

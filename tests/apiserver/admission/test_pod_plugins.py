@@ -360,7 +360,8 @@ async def test_a_pod_waits_for_the_default_account(bare_api, clock):
 
 async def test_a_second_admission_keeps_the_spec_that_replicas_share():
     store = build_store(
-        TABLE.get("", "v1", "serviceaccounts"), [ServiceAccount(metadata=ObjectMeta(name="default"))]
+        TABLE.get("", "v1", "serviceaccounts"),
+        [ServiceAccount(metadata=ObjectMeta(name="default", namespace="default"))],
     )
     plugin = ServiceAccountAdmission({("", "serviceaccounts"): store}, FakeClock(), SeededRandom(1))
     first = await plugin.admit(SimpleNamespace(namespace="default", object=pod()))

@@ -5,7 +5,7 @@ from claims import claim
 from services import pod, terminating
 from stepping import FAILURE, NOT_FOUND, Stepper, in_shop
 
-from kube.api.types.apps_v1 import StatefulSetPersistentVolumeClaimRetentionPolicy
+from kube.api.types.apps_v1 import StatefulSetCondition, StatefulSetPersistentVolumeClaimRetentionPolicy
 from kube.api.types.core_v1 import ContainerStatus, PodCondition
 from kube.apimachinery.errors import already_exists
 from kube.apimachinery.meta.accessor import owner_reference
@@ -187,3 +187,19 @@ async def test_the_status_counts_a_pod_that_has_just_been_created():
     stepper.call = call_and_cache
     await stepper.reconcile("shop/web")
     assert stepper.written.status.replicas == 1
+
+
+async def test_the_oldest_revisions_are_deleted_first():
+    old = [
+        vary(new_revision(SET, b"{}", number), metadata={"name": name})
+        for name, number in (("a", 2), ("b", 1))
+    ]
+    stepper = start(vary(SET, spec={"revision_history_limit": 1}), member(), *old)
+    assert await sync(stepper) == "delete controllerrevisions/b"
+
+
+async def test_a_condition_of_another_writer_causes_no_write():
+    stepper = start(member(), pvc())
+    await stepper.reconcile(KEY)
+    settled = vary(stepper.written, status={"conditions": (StatefulSetCondition(type="Other"),)})
+    assert await start(settled, member(), pvc()).reconcile(KEY) == ""

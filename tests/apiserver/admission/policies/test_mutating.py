@@ -146,3 +146,9 @@ async def test_each_failed_policy_is_a_cause_of_the_denial(webhooks: Any, bind: 
     with pytest.raises(ApiError) as caught:
         await webhooks.api.create(config(a="1"))
     assert [each.message.split()[1] for each in caught.value.causes] == ["'p'", "'q'"]
+
+
+async def test_a_patch_that_adds_an_unknown_field_refuses(webhooks: Any, bind: Any) -> None:
+    await bind(patch('[JSONPatch{op: "add", path: "/nothing", value: "1"}]'))
+    with pytest.raises(ApiError, match='unknown field "nothing"'):
+        await webhooks.api.create(config(a="1"))

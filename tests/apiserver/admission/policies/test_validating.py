@@ -2,7 +2,9 @@
 
 import threading
 from collections import Counter
+from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from msgspec.structs import replace
@@ -23,7 +25,8 @@ from kube.api.types.admissionregistration_v1 import (
 )
 from kube.api.types.core_v1 import ConfigMap, Namespace, Secret
 from kube.apimachinery.errors import ApiError
-from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta, OwnerReference
+from kube.apimachinery.meta.v1 import LabelSelector, ManagedFieldsEntry, ObjectMeta, OwnerReference
+from kube.apiserver.admission.policies.invocations import PolicyInvocationResolver
 from kube.apiserver.admission.policies.validator import CompiledValidatingPolicy
 from kube.cel.environment import Program
 
@@ -230,16 +233,13 @@ async def test_the_loop_keeps_running_during_long_expressions_that_call_no_autho
 async def test_a_policy_sees_the_parameters_and_the_namespace_of_the_request(
     webhooks: Any, bind: Any
 ) -> None:
-    api, owner = webhooks.api, OwnerReference(api_version="v1", kind="Node", name="n", uid="1")
+    api = webhooks.api
     for name in ("shop", "third"):
-        await api.create(
-            Namespace(metadata=ObjectMeta(name=name, owner_references=(owner,))), field_manager="me"
-        )
+        await api.create(Namespace(metadata=ObjectMeta(name=name)))
     for name in ("default", "shop", "third"):
         await api.create(config("limits", name, owner=name), namespace=name)
     await bind(
         "params.data.owner == 'shop' && namespaceObject.metadata.name == 'shop'",
-        "!has(dyn(namespaceObject.metadata).managedFields) && !has(dyn(namespaceObject.metadata).ownerReferences)",
         param_kind=ParamKind(api_version="v1", kind="ConfigMap"),
         binding={"param_ref": ParamRef(name="limits", parameter_not_found_action="Deny")},
     )
@@ -261,3 +261,17 @@ def test_a_message_expression_cannot_ask_the_authorizer() -> None:
     )
     policy = ValidatingAdmissionPolicy(spec=ValidatingAdmissionPolicySpec(validations=(validation,)))
     assert not CompiledValidatingPolicy(policy).uses_authorizer
+
+
+async def test_the_namespace_of_an_expression_lacks_the_fields_that_upstream_leaves_out() -> None:
+    hidden = {
+        "self_link": "/a",
+        "managed_fields": (ManagedFieldsEntry(),),
+        "owner_references": (OwnerReference(),),
+    }
+    read = AsyncMock(return_value=Namespace(metadata=ObjectMeta(name="shop", **hidden)))
+    resolver = SimpleNamespace(_matcher=SimpleNamespace(get_namespace=read))
+    subject = SimpleNamespace(namespace="shop", kind=("", "v1", "ConfigMap"))
+    assert (await PolicyInvocationResolver.get_namespace_object(resolver, subject))["metadata"] == {
+        "name": "shop"
+    }
