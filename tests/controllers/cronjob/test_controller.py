@@ -75,3 +75,9 @@ async def test_jobs_are_read_and_created_in_the_namespace_of_the_cron_job():
 async def test_after_the_clock_was_set_back_the_next_run_counts_from_now():
     stepper = Stepper("cronjob", vary(DUE, status={"last_schedule_time": "2030-01-01T00:00:00Z"}))
     assert await stepper.reconcile(KEY) == f"ClockSetBack, {STATUS}, requeue 40.1"
+
+
+async def test_only_a_job_in_its_namespace_belongs_to_a_cron_job():
+    stepper = Stepper("cronjob", vary(JOB, metadata={"name": "copy"}), *in_shop(IDLE, JOB))
+    assert await stepper.reconcile("shop/tick") == "UnexpectedJob"
+    assert stepper.events[0][1].endswith(": old")

@@ -1,11 +1,12 @@
 """What one reconcile of a Job writes."""
 
 import pytest
+from services import terminating
 from stepping import FAILURE, Stepper, in_shop
 
 from kube.api.types.batch_v1 import SuccessPolicy, SuccessPolicyRule
 from kube.apimachinery.meta.accessor import owner_reference
-from kube.apimachinery.meta.v1 import LabelSelector
+from kube.apimachinery.meta.v1 import LabelSelector, StatusCause
 from kube.controllers.job import controller
 from tests.controllers.job.test_core import job, pod
 from tests.variants import vary
@@ -59,3 +60,13 @@ async def test_a_large_job_pauses_for_at_most_a_second_unless_pods_are_missing(m
     stepper = start(*(pod(str(number)) for number in range(50)), parallelism=size, completions=size)
     await stepper.reconcile(KEY)
     assert (await stepper.reconcile(KEY)).startswith(second)
+
+
+def test_the_pods_of_a_deleted_job_are_enqueued_to_be_released():
+    assert start(pod("a")).remove(*in_shop(job())) == [KEY, "~shop/a"]
+
+
+async def test_terminating_pods_are_released_if_the_status_cannot_be_written():
+    invalid = FAILURE.with_causes(StatusCause(field="status.failed"))
+    stepper = start(terminating(pod("a")), pod("b"), responses={"update jobs/work/status": invalid})
+    assert (await stepper.reconcile(KEY)).endswith("update jobs/work/status, patch pods/a, retry")

@@ -69,3 +69,18 @@ async def test_a_large_set_with_more_pods_to_create_does_not_pause(monkeypatch):
     stepper = Stepper("replicaset", vary(SET, spec={"replicas": 60}), *map(replica, map(str, range(50))))
     await stepper.reconcile(KEY)
     assert (await stepper.reconcile(KEY)).startswith("create pods")
+
+
+async def test_a_pod_beside_those_of_a_sibling_set_is_deleted_first():
+    parent = (vary(owner_reference(SET), kind="Deployment", uid="parent"),)
+    own, sibling = (
+        vary(SET, metadata={"name": name, "uid": uid, "owner_references": parent})
+        for name, uid in (("web", "1"), ("new", "2"))
+    )
+    for crowded in "ab":
+        pods = [vary(replica(name), spec={"node_name": name}) for name in "ab"]
+        other = vary(
+            pod("c"), metadata={"owner_references": (owner_reference(sibling),)}, spec={"node_name": crowded}
+        )
+        stepper = Stepper("replicaset", *in_shop(own, sibling, *pods, other))
+        assert (await stepper.reconcile("shop/web")).startswith(f"delete pods/{crowded}")
