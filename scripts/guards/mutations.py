@@ -116,7 +116,7 @@ def _find_namespaces(node: ast.AST) -> Found:
     passed: Sequence[ast.expr] = ()
     match node:
         case ast.Call(func=function, args=arguments, keywords=keywords):
-            if _get_name(function) not in (*_LOG_METHODS, "bool"):
+            if _get_name(function) not in _LOG_METHODS:
                 passed = [*arguments, *(each.value for each in keywords)]
         case ast.Tuple(elts=elements, ctx=ast.Load()):
             passed = elements

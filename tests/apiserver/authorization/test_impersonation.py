@@ -87,16 +87,17 @@ async def test_the_refusal_of_an_invalid_extra_key_names_no_subresource():
         await impersonate("ada", [("Extra-a", "v")], permissions)
 
 
-async def test_a_client_in_the_process_needs_the_same_permissions():
+@pytest.mark.parametrize("method", ["call", "watch", "connect"])
+async def test_a_client_in_the_process_needs_the_same_permissions_and_acts_as_the_user(method):
     async def call(_, user):
         return user.username
 
     async def scale(permissions):
         instance = SimpleNamespace(authorizer=permissions, options=SimpleNamespace(features=LATEST))
         backend = ImpersonatingBackend(
-            SimpleNamespace(call=call), SimpleNamespace(instance=instance), "ada", ()
+            SimpleNamespace(**{method: call}), SimpleNamespace(instance=instance), "ada", ()
         )
-        return await backend.call(request, AGENT)
+        return await getattr(backend, method)(request, AGENT)
 
     resource = build_builtin_resource_table().get("apps", "v1", "deployments")
     request = ApiRequest(verb="update", resource=resource, subresource="scale", namespace="shop", name="web")

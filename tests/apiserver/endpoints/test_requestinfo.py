@@ -96,6 +96,8 @@ def test_what_follows_a_subresource_is_kept_for_its_backend():
         ("POST", "/api/v1/namespaces/x/pods/p/exec", 0),
         ("GET", "/api/v1/namespaces/x/pods/p/exec", 0),
         ("DELETE", "/api/v1/namespaces/x/services/s/proxy/a", 0),
+        ("GET", "/api/v1/bindings", 404),
+        ("GET", "/api/v1/namespaces/x/bindings", 405),
     ],
 )  # fmt: skip
 def test_what_is_served(method, path, code):

@@ -3,6 +3,9 @@
 from socket import gethostname
 from types import SimpleNamespace
 
+import pytest
+
+from kube.api.helpers.taints import OUT_OF_SERVICE
 from kube.base.chance import SeededRandom
 from kube.base.clock import LoopClock
 from kube.base.process.pids import unique_process_id
@@ -10,7 +13,7 @@ from kube.client.leaderelection.candidate import ElectionConfig
 from kube.cluster.config import ClusterConfig, default_node_config
 from kube.cluster.membership.membership import Membership
 from kube.cluster.membership.registration import register_control_plane_instance
-from tests.cluster.harness import EPOCH, create_api, on_virtual_time, open_virtual_store
+from tests.cluster.harness import EPOCH, create_api, create_cluster, on_virtual_time, open_virtual_store
 from tests.cluster.ownership.test_control_planes import open_records, put_nodes
 from tests.variants import vary
 
@@ -55,3 +58,16 @@ async def test_an_eviction_is_recorded_until_it_ends():
         for name, is_evicted in (("a", True), ("b", True), ("a", False)):
             await membership.record_eviction(name, is_evicted=is_evicted)
         assert await open_records(store).list_evicted() == ["b"]
+
+
+@pytest.mark.long
+async def test_a_restart_keeps_the_taint_that_a_user_has_given_a_repaired_node(tmp_path):
+    taint = {"key": OUT_OF_SERVICE, "value": "nodeshutdown", "effect": "NoExecute"}
+    async with create_cluster(nodes=2, clock=None, data_dir=tmp_path) as cluster:
+        for name in ("node-0", "node-1"):
+            await cluster.kill_node(name, evict=True)
+        await cluster.repair_node("node-0")
+        await cluster.client.patch("node/node-0", {"spec": {"taints": [taint]}})
+    async with create_cluster(nodes=2, clock=None, data_dir=tmp_path) as cluster:
+        nodes = await cluster.client.list("nodes")
+    assert [any(each.key == OUT_OF_SERVICE for each in node.spec.taints) for node in nodes] == [True, False]

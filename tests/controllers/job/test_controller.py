@@ -11,12 +11,12 @@ from kube.controllers.job import controller
 from tests.controllers.job.test_core import job, pod
 from tests.variants import vary
 
-KEY = "shop/work"
+KEY = "shop/web"
 
 
 def start(*pods, responses=None, **spec):
     """A Job's selector may be empty, unlike that of other workloads."""
-    owner = job(selector=LabelSelector(), **spec)
+    owner = vary(job(selector=LabelSelector(), **spec), metadata={"name": "web"})
     owned = [vary(each, metadata={"owner_references": (owner_reference(owner),)}) for each in pods]
     return Stepper("job", *in_shop(owner, *owned), responses=responses)
 
@@ -63,10 +63,11 @@ async def test_a_large_job_pauses_for_at_most_a_second_unless_pods_are_missing(m
 
 
 def test_the_pods_of_a_deleted_job_are_enqueued_to_be_released():
-    assert start(pod("a")).remove(*in_shop(job())) == [KEY, "~shop/a"]
+    deleted = vary(job(), metadata={"name": "web", "namespace": "shop"})
+    assert start(pod("a")).remove(deleted) == [KEY, "~shop/a"]
 
 
 async def test_terminating_pods_are_released_if_the_status_cannot_be_written():
     invalid = FAILURE.with_causes(StatusCause(field="status.failed"))
-    stepper = start(terminating(pod("a")), pod("b"), responses={"update jobs/work/status": invalid})
-    assert (await stepper.reconcile(KEY)).endswith("update jobs/work/status, patch pods/a, retry")
+    stepper = start(terminating(pod("a")), pod("b"), responses={"update jobs/web/status": invalid})
+    assert (await stepper.reconcile(KEY)).endswith("update jobs/web/status, patch pods/a, retry")
