@@ -5,17 +5,26 @@ import re
 import socket
 from collections.abc import Iterable, Iterator
 
+from kube.cri.programs.rule_mounts import is_within
+
 _READS_VARIABLE = re.compile(r"environ|getenv|^ +\| \S")
 """Also matches an exception within a group, which is indented."""
 _OR_PROCESS = "or give the rule module:name, which runs each container as a process"
 
 
-def explain_failure(error: BaseException, traceback: str, variables: Iterable[str]) -> Iterator[str]:
+def explain_failure(
+    error: BaseException, traceback: str, variables: Iterable[str], mount_paths: Iterable[str] = ()
+) -> Iterator[str]:
     """``variables`` are the names of the pod's environment variables."""
     if _has_failed_lookup(error):
         yield (
             "Hint: a coroutine uses the host's DNS, which has no Services. "
             f"Connect to `await pod.address(NAME, PORT)`, {_OR_PROCESS}."
+        )
+    if isinstance(error, OSError) and any(is_within(str(error.filename), each) for each in mount_paths):
+        yield (
+            "Hint: a coroutine sees the host's files, where no volume is mounted. "
+            f"Open `pod.path({error.filename!r})`, {_OR_PROCESS}."
         )
     # A traceback also quotes source lines, in which a local variable may have the same name.
     lines = [

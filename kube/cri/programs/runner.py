@@ -243,7 +243,7 @@ class HostProgramRunner:
         def write_log(text: str, stream: Stream) -> None:
             program.log.write_lines(text, stream)
             if stream == "stderr" and program.virtual_process is None and (error := sys.exception()):
-                for hint in explain_failure(error, text, variables):
+                for hint in explain_failure(error, text, variables, folders):
                     program.log.write_lines(hint, stream)
 
         paths = MountedPaths(container)

@@ -9,6 +9,7 @@ import pytest
 from kube import ImageRule
 from kube.base.concurrency.tasks import TaskOwner
 from kube.cri.interface import ContainerConfig, PodSandboxConfig
+from kube.cri.programs.hints import explain_failure
 from kube.cri.programs.log import MAX_LINE, HostProgramContainerLog, copy_to_log
 from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.programs.running import ContainerProcessOrTask
@@ -109,3 +110,9 @@ async def test_a_coroutine_can_be_killed_while_its_runner_closes():
         program.task = tasks.start(idle(None), name="main")
     program.kill()
     assert program.is_killed
+
+
+def test_a_coroutine_that_opens_its_mount_path_learns_of_pod_path():
+    error = FileNotFoundError(2, "No such file or directory", "/data/a")
+    assert "pod.path('/data/a')" in "".join(explain_failure(error, "", (), ["/data"]))
+    assert not list(explain_failure(error, "", (), ["/other"]))

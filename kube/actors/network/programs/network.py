@@ -74,7 +74,7 @@ class LoopbackServiceNetwork(LoopbackNetwork):
         self._get_api_url = get_api_url
         self._tasks = TaskOwner("service listeners")
         self._is_watching = False
-        self._view = ClusterView(self._pods_by_ip)
+        self._view = ClusterView(self._pods_by_ip, nodes.has_program)
         self.faults = ListenerFaults(self._view, nodes, self._list_expected_flows)
         self._relay = Relay(self._view, self.faults, self.find_backend, nodes.real, system.clock)
         self._listeners = Listeners(

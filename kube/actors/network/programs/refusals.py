@@ -24,6 +24,8 @@ def explain_refusal(view: ClusterView, key: ListenerKey, route: Route) -> str:
         if any(ip in view.programs_by_ip for ip, _ in route.endpoints):
             reasons.append("A pod without a readiness probe gets connections while it is still starting")
             reasons.append(f"If the program is a coroutine, it must listen on pod.port({number})")
+        elif view.has_program_at(route.endpoints[0][0]):
+            reasons.append("A pod without a readiness probe gets connections while it is still starting")
         else:
             reasons.append("If its pods are simulated, give their image a rule")
     service, port = view.find_service_port(key.name, key.port)

@@ -78,7 +78,12 @@ class _Objects:
 class ClusterView:
     """Implements ``fault_sides.Topology``."""
 
-    def __init__(self, programs_by_ip: Mapping[str, Sequence[ProgramPod]]) -> None:
+    def __init__(
+        self,
+        programs_by_ip: Mapping[str, Sequence[ProgramPod]],
+        has_rule: Callable[[str], bool] = lambda _: False,
+    ) -> None:
+        self._has_rule = has_rule
         self.programs_by_ip = programs_by_ip
         self.changes = RouteChanges()
         self.started_pods: dict[str, Pod] = {}
@@ -185,6 +190,11 @@ class ClusterView:
         if not self.has_policies:
             return ""
         return self._current.policies.explain_dns_denial(self._build_policy_peer(client_uid))
+
+    def has_program_at(self, ip: str) -> bool:
+        """Also knows the programs in the containers of real nodes."""
+        pod = self._find_pod_by_ip(ip)
+        return pod is not None and any(self._has_rule(each.image) for each in pod.spec.containers)
 
     def _find_pod_by_ip(self, ip: str) -> Pod | None:
         for each in self.programs_by_ip.get(ip, ()):
