@@ -39,7 +39,7 @@ class PodBackend:
 
     async def _authenticate(self) -> UserInfo:
         if self._has_ended():
-            raise unauthorized("the container has ended")
+            raise unauthorized("Unauthorized: the container has ended")
         instance = self._loopback.instance
         if instance is None:
             raise service_unavailable("the API server is not running")

@@ -99,4 +99,4 @@ async def test_a_killed_coroutine_changes_neither_its_volume_nor_the_cluster():
         assert not (folder / "new").exists()
         with closing(sqlite3.connect(folder / "db")) as database:
             assert not database.execute("select * from notes").fetchall()
-    assert errors == ["the container has ended"]
+    assert errors == ["Unauthorized: the container has ended"]
