@@ -91,6 +91,7 @@ nav:
   - docs/reference/lifecycle.md
   - docs/reference/actor-behaviour.md
   - docs/reference/program-rules.md
+  - docs/reference/pod-contract.md
   - docs/reference/host-resources.md
   - docs/reference/client-behaviour.md
   - docs/reference/diagnostics.md

@@ -19,5 +19,5 @@ def _runs_twice(item):
         return False
     return not item.get_closest_marker("long") or (
         item.path.parent.name == "programs"
-        and item.path.stem not in ("test_hook", "test_libraries", "test_reference")
+        and item.path.stem not in ("test_hook", "test_hook_limits", "test_libraries")
     )

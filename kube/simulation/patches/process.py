@@ -1,5 +1,6 @@
 """A container's environment variables, output, host name, signals, tasks and exit."""
 
+import errno
 import os
 import signal
 import sys
@@ -154,6 +155,8 @@ def raise_signal(process: SimulatedProcess, _: Any, number: int) -> None:
 def kill(_: SimulatedProcess, real: Any, pid: int, number: int) -> None:
     if pid in (0, 1, os.getpid()):
         raise_signal(real, number)
+    elif number:  # a virtual container has no other processes
+        raise ProcessLookupError(errno.ESRCH, "No such process in this container")
     else:
         real(pid, number)
 

@@ -3,6 +3,8 @@
 import asyncio
 import json
 import os
+import signal
+from contextlib import suppress
 from pathlib import Path
 
 from aiohttp import web
@@ -13,6 +15,7 @@ from kube import ForbiddenError, KubeconfigError, PodProgram
 class Probe:
     def __init__(self, pod: PodProgram) -> None:
         self.pod = pod
+        self.left = None
 
     def note(self, what: str) -> None:
         """Adds to the order of events of all the pod's containers."""
@@ -122,6 +125,71 @@ class Probe:
         client = self.pod.client
         while not await client.list("events", namespace=self.pod.namespace, field_selector=selector):  # noqa: ASYNC110  # simpler than a watch
             await asyncio.sleep(0.2)
+
+    async def has_value(self, name, value):
+        return self.pod.environment[name] == value
+
+    async def sleep(self, seconds):
+        await asyncio.sleep(float(seconds))
+
+    async def create(self, name):
+        Path(name).write_text("text")  # noqa: ASYNC240  # a small file
+
+    async def create_once(self, name):
+        if not self.pod.path("/journal/failed").exists():
+            await self.create(name)
+
+    async def open(self, name):
+        return Path(name).read_text()  # noqa: ASYNC240  # a small file
+
+    async def call_until_both(self, name, port):
+        outcomes = set()
+        for _ in range(100):
+            try:
+                outcomes.add(await self.call(name, port) or "failed")
+            except OSError:
+                outcomes.add("failed")
+            if len(outcomes) == 2:
+                break
+        return sorted(outcomes)
+
+    async def signal_decoy(self):
+        """The signal does nothing to a process that is running."""
+        os.kill(int(self.pod.environment["DECOY_PID"]), signal.SIGCONT)
+
+    async def leave_task(self):
+        async def work():
+            await asyncio.sleep(0.5)
+            self.note("late")
+
+        self.left = asyncio.create_task(work())
+        self.note("left")
+
+    async def resist_once(self):
+        """In its first run, it lets the liveness probe fail, and ignores SIGTERM."""
+        if self.pod.path("/journal/lines").exists():
+            return
+        self.note("started")
+        self.pod.path("/journal/armed").touch()
+        with suppress(asyncio.CancelledError):
+            await asyncio.Event().wait()
+        self.pod.path("/journal/armed").unlink()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            self.note("saved")
+
+    async def hold_once(self, path):
+        """Returns what its first run has left."""
+        file = self.pod.path(path)
+        if file.exists():
+            return file.read_text()
+        file.write_text("running")
+        try:
+            self.pod.log("holding")
+            await asyncio.Event().wait()
+        finally:
+            file.write_text("saved")
 
     async def exit(self, code):
         raise SystemExit(int(code))

@@ -1,0 +1,59 @@
+"""The contract's rows, the fields that have none, and the manual's page that shows both."""
+
+from pathlib import Path
+
+import yaml
+
+ROWS = yaml.safe_load(Path(__file__).with_name("rows.yaml").read_text(encoding="utf-8"))
+WAYS = {"coroutine": "Coroutine", "process": "Python process", "virtual": "Virtual time"}
+VERDICTS = {"refused": "Refused", "harmless": "Harmless", "differs": "**Differs**"}
+
+BEFORE_THE_START = (
+    *("affinity", "nodeName", "nodeSelector", "tolerations", "topologySpreadConstraints", "schedulerName"),
+    *("schedulingGates", "schedulingGroup", "priority", "priorityClassName", "preemptionPolicy", "overhead"),
+    *("os", "readinessGates", "activeDeadlineSeconds", "evictionResponders", "restartPolicyRules"),
+    *("image", "imagePullPolicy", "imagePullSecrets", "ephemeralContainers", "resizePolicy"),
+)
+"""The scheduler and the kubelet handle these with the same code for every way."""
+WITHOUT_EFFECT = (
+    *("stdin", "stdinOnce", "tty", "volumeDevices", "resourceClaims", "runtimeClassName"),
+    *("hostNetwork", "hostPID", "hostIPC", "hostUsers", "shareProcessNamespace", "dnsPolicy"),
+)
+"""Only a container has what these fields configure."""
+
+HEAD = """# What a pod's code observes
+
+<!-- `make generate` writes this page from tests/cri/contract/rows.yaml. -->
+
+A pod can run [as a coroutine, a process or a container](program-rules.md), on real or virtual time. A test runs each row of this table in each way,
+and compares the result with that of a real container. The process and virtual time have a `module:name` rule, on simulated nodes.
+
+*Refused* means that you get an error with a remedy. A *harmless* difference can't change a result. Where a cell **differs**, use a way in which it is the same, or `--runtime process`.
+"""
+
+
+def format_names(names) -> str:
+    return ", ".join(f"`{each}`" for each in names)
+
+
+def format_cell(cell: dict | None) -> str:
+    if cell is None:
+        return "Same"
+    (verdict,) = cell.keys() & VERDICTS.keys()
+    return f"{VERDICTS[verdict]}: {cell[verdict]}"
+
+
+def build_page() -> str:
+    lines = [HEAD, f"| What | Fields | {' | '.join(WAYS.values())} |", "|---" * (2 + len(WAYS)) + "|"]
+    for row in ROWS.values():
+        cells = (format_cell(row.get(way)) for way in WAYS)
+        lines.append(f"| {row['about']} | {format_names(row.get('covers', ()))} | {' | '.join(cells)} |")
+    lines += [
+        "\n## Fields without a row\n",
+        f"The scheduler and the kubelet treat these alike for every way: {format_names(BEFORE_THE_START)}.\n",
+        f"Only a container gets what these ask for: {format_names(WITHOUT_EFFECT)}.",
+        "Outside of one, UDP ports, `hostPort`, CPU limits and the size limits of volumes have no effect either.",
+        "A server sees every client as 127.0.0.1 on real time.",
+        "The pod's Event `UnsupportedByProgram` and `kube why` name most of these.",
+    ]
+    return "\n".join(lines) + "\n"
