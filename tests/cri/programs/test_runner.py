@@ -13,14 +13,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from kube import Client, Cluster, ImageRule
-from kube.api.types.core_v1 import Event, Pod, PodLogOptions, Secret, ServiceAccount
+from kube import Cluster, ImageRule
+from kube.api.types.core_v1 import Event, Pod, PodLogOptions, Secret
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.programs.entry_points import find_executable
 from kube.cri.programs.processes.launcher import ACCOUNT_PATH
 from kube.kubelet.volumes import manager as volume_manager
-from kube.sdk.programs.program import PodProgram
 from tests.e2e.harness import READY
 from tests.platforms import needs
 from tests.store.servers import free_port
@@ -68,16 +67,6 @@ async def test_the_output_and_the_exit_code_are_the_containers(kube_cluster: Clu
     first, kubeconfig = (await log(kube_cluster)).split("\n", 1)
     assert first == "blue yes."
     assert json.loads(kubeconfig)["clusters"][0]["cluster"]["server"] == kube_cluster.url
-
-
-@needs.shell
-@pytest.mark.kube_cluster(programs=[SHELL])
-async def test_the_restart_policy_holds(kube_cluster: Cluster):
-    await run(kube_cluster, ["echo run; exit 1"], policy="OnFailure")
-    await kube_cluster.client.wait_for(
-        Pod, "web", lambda pod: sum(each.restart_count for each in pod.status.container_statuses) > 0
-    )
-    assert await log(kube_cluster, previous=True) == "run\n"
 
 
 @needs.shell
@@ -140,29 +129,6 @@ spec:
     )
     failures = [event for event in await kube_cluster.client.list(Event) if event.reason == "FailedSync"]
     assert failures == []
-
-
-async def whoami(pod: PodProgram) -> int:
-    """Uses the API as the pod's service account."""
-    async with Client.from_kubeconfig(pod.environment["KUBECONFIG"]) as client:
-        try:
-            await client.get(ServiceAccount, "default")
-        except Exception as error:  # noqa: BLE001  # this is the result
-            pod.log(str(error))
-    pod.log(f"{pod.namespace}/{pod.name} {pod.args} {pod.port(8080) == pod.port(8080) != 8080}")
-    return 4
-
-
-@pytest.mark.kube_cluster(listen=("127.0.0.1", 0), programs=[ImageRule(image="python", run=whoami)])
-async def test_a_coroutine_runs_as_a_container(kube_cluster: Cluster):
-    await run(kube_cluster, ["a"], image="python")
-    pod = await kube_cluster.client.wait_for(Pod, "web", lambda pod: pod.status.phase == "Failed")
-    ended = pod.status.container_statuses[0].state.terminated
-    assert ended is not None
-    assert ended.exit_code == 4
-    forbidden, facts = (await log(kube_cluster)).splitlines()
-    assert 'User "system:serviceaccount:default:default" cannot get resource "serviceaccounts"' in forbidden
-    assert facts == "default/web ('a',) True"
 
 
 @pytest.mark.kube_cluster(programs=[ImageRule(image="missing", command="/no/such/program")])

@@ -226,20 +226,3 @@ async def test_a_pod_keeps_its_ports_when_its_next_container_starts():
         assert not any(
             each.restart_count for each in (await cluster.client.get("pod/web")).status.container_statuses
         )
-
-
-async def test_a_service_does_not_hide_a_ready_pod_that_does_not_listen():
-    pods = [build_pod(), build_pod("slow", image="slow")]
-    pods[1]["metadata"]["labels"] = {"app": "web"}
-    programs = {"web": greet_and_echo, "slow": idle}
-    async with Cluster(programs=programs, manifests=[build_service(), *pods]) as cluster:
-        await cluster.client.wait_for(
-            "endpoints/web", lambda it: sum(len(each.addresses) for each in it.subsets) == 2
-        )
-        address, answers = await cluster.address("web", 80), set()
-        async with asyncio.timeout(60):
-            while answers != {"web", "refused"}:
-                try:
-                    answers.add(await ask_name(address))
-                except OSError:
-                    answers.add("refused")

@@ -25,7 +25,7 @@ _MAX_REMEMBERED_WRITES = 1024
 def apply_limits(node: NodeClient, start_time: float, imports: ImportWatcher) -> None:
     """No container has written a file that is older than ``start_time``."""
     files = _Files(node, start_time)
-    handlers: dict[str, Callable[..., None]] = {
+    handlers: dict[str, Callable[..., object]] = {
         "open": files.open,
         "os.mkdir": files.create_directory,
         "os.remove": files.change,
