@@ -31,7 +31,7 @@ FORBIDDEN = {
 }
 # Folders of tests that mirror no folder: whole programs and documents, what every kind of store or client promises, real processes.
 WHOLE = {"compatibility", "docs", "e2e", "host", "integration", "simulation", "testdata"}
-WHOLE_PARTS = {"sdk/contract", "store/contract", "etcd/processes", "etcd/suites"}
+WHOLE_PARTS = {"cri/contract", "sdk/contract", "store/contract", "etcd/processes", "etcd/suites"}
 # Packages whose tests lie beside those of the package that holds them.
 BESIDE = {
     "kube/apiserver/endpoints/pods": "tests/apiserver/endpoints",

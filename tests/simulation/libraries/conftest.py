@@ -10,7 +10,7 @@ from tests.e2e.harness import missing
 from tests.simulation.libraries.servers import find_program, run_server, wait_until
 from tests.store.servers import free_port
 
-SCRIPTS = Path(__file__).parents[3] / "kube/cri/programs/official_images"
+SCRIPTS = Path(__file__).parents[3] / "kube/cri/programs/image_scripts"
 
 
 @pytest.fixture(autouse=True)

@@ -1,4 +1,4 @@
-"""Runs the installed Postgres and Redis as their official images would. The scripts replace the images' entry points."""
+"""Runs the installed Postgres and Redis as their official images would. ``image_scripts`` has their entry points."""
 
 import os
 import sys
@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
-_DIRECTORY: Final = Path(__file__).parent
+_DIRECTORY: Final = Path(__file__).with_name("image_scripts")
 _OWN_OPTIONS: Final = frozenset({"--bind", "--port", "--protected-mode", "-D", "-h", "-p"})
 """A rule with one of these sets the server up by itself."""
 
