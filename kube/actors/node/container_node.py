@@ -63,10 +63,10 @@ from kube.proxy.endpoints import Address
 from kube.proxy.modes import select_proxier_factory
 from kube.proxy.proxy_health import ProxyHealthServer
 from kube.proxy.settings import PRIMARY_ADDRESSES_KEYWORD
-lazy from kube.cri.programs.companions import is_companion
 lazy from kube.cri.programs.rules import ImageRule
 lazy from kube.cri.programs.runner import HostProgramRunner
 lazy from kube.cri.registries import RegistrySettings
+lazy from kube.cri.simulated.companions import is_companion
 
 if TYPE_CHECKING:
     from kube.cri.machine import NodeLinuxNamespaces

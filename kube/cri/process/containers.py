@@ -20,7 +20,6 @@ from kube.cri.oci.containers import OciContainerManager
 from kube.cri.oci.records import translate_os_errors
 from kube.cri.process.stand_in import SCRIPT, ExternalProgramBridge, forward_localhost_port
 from kube.cri.programs.app_servers import select_app_arguments
-from kube.cri.programs.companions import is_companion
 from kube.cri.programs.control import build_mounts_variable
 from kube.cri.programs.entry_points import adapt_to_container, build_base_environment, select_arguments
 from kube.cri.programs.file_names import is_renamed_file_mount
@@ -31,6 +30,7 @@ from kube.cri.programs.rule_mounts import fit_rule_mounts
 from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.relay import TCPProxy
+from kube.cri.simulated.companions import find_container_rule, is_companion
 from kube.cri.simulated.exec_commands import interpret_command, parse_command
 
 
@@ -55,7 +55,7 @@ class HostProgramContainerManager(OciContainerManager):
     ) -> str:
         if config.image_ref.startswith(host_images.PREFIX):
             return await super().create_container(sandbox_id, config, sandbox_config)
-        rule = self._programs.find_container_rule(config)
+        rule = find_container_rule(self._programs, config)
         if rule is None:
             raise RuntimeServiceError(f'no program of the host may run for the image "{config.image}"')
         files = [mount for mount in config.mounts if is_renamed_file_mount(mount)]
@@ -68,7 +68,7 @@ class HostProgramContainerManager(OciContainerManager):
 
     async def start_container(self, container_id: str) -> None:
         record = self.get_container(container_id).record
-        rule = self._programs.find_container_rule(record.config)
+        rule = find_container_rule(self._programs, record.config)
         if rule is not None and rule.is_process:
             proxies = self._localhost_proxies.setdefault(container_id, [])
             with translate_os_errors():

@@ -17,7 +17,6 @@ from kube.base.unpatched import asyncio
 from kube.cri.interface import RESTART_POLICY, ContainerConfig, PodSandboxConfig, RuntimeServiceError
 from kube.cri.programs.app_servers import select_app_arguments
 from kube.cri.programs.capacity import RequestTotal
-from kube.cri.programs.companions import build_companion_rule, is_companion
 from kube.cri.programs.context import ContainerContext, MountedPaths, PodProcessLaunchHooks
 from kube.cri.programs.coroutines import PodFunction, run_to_exit_code
 from kube.cri.programs.directories import PodDirectories
@@ -83,11 +82,6 @@ class HostProgramRunner:
 
     def find_image_rule(self, image: str) -> ImageRule | None:
         return find_image_rule(self.rules, image)
-
-    def find_container_rule(self, container: ContainerConfig) -> ImageRule | None:
-        if is_companion(container):
-            return build_companion_rule(container, self.network, self.has_rule)
-        return self.find_image_rule(container.image)
 
     def get_tasks(self) -> dict[str, asyncio.Task[object]]:
         """Returns the task of each running container, by ``namespace/pod/container``."""

@@ -58,6 +58,7 @@ from kube.cri.stats import PodSandboxStats
 from kube.cri.streaming import ContainerLog
 lazy from kube.cri.programs.runner import HostProgramRunner
 lazy from kube.cri.simulated import exec_commands, stats
+lazy from kube.cri.simulated.companions import find_container_rule
 
 
 class SimulatedRuntime:
@@ -249,7 +250,7 @@ class SimulatedRuntime:
             raise RuntimeNotFoundError(f"no sandbox {sandbox_id} is ready")
         default = self._get_default_behaviour(pod, config)
         behaviour = self._resolve_behaviour(pod, config, default)
-        rule = None if self._programs is None else self._programs.find_container_rule(config)
+        rule = None if self._programs is None else find_container_rule(self._programs, config)
         prefix = "" if rule is None else f"{PROGRAM_ID_PREFIX}{rule.kind}-"
         status = ContainerStatus(
             id=f"{prefix}{self._rng.getrandbits(256):064x}",
@@ -360,7 +361,7 @@ class SimulatedRuntime:
         rule points to an already running server. Raises RuntimeServiceError.
         """
         programs, pod = self._programs, container.pod.config
-        rule = None if programs is None else programs.find_container_rule(config)
+        rule = None if programs is None else find_container_rule(programs, config)
         assert programs is not None
         assert pod is not None
         assert rule is not None

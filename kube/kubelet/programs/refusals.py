@@ -11,8 +11,8 @@ from kube.cri.programs.app_servers import serves_app
 from kube.cri.programs.code_variables import loads_code
 from kube.cri.programs.rule_mounts import is_within
 from kube.cri.programs.rules import IgnorableField, ImageRule
-from kube.cri.programs.wait_loops import is_wait_loop
 from kube.cri.simulated.exec_commands import parse_command
+from kube.cri.simulated.wait_loops import is_wait_loop
 from kube.kubelet.volumes.files import mount_path
 
 INTERPRETER_PATTERN: Final = re.compile(r"python[\d.]*|(ba)?sh|node|npm|java|ruby|php|uv|celery|alembic")

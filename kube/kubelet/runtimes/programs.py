@@ -12,13 +12,13 @@ from kube.api.types.core_v1 import Container, Pod, Service
 from kube.client.typed import TypedClient
 from kube.cri.interface import NO_STATUS, ContainerConfig, ContainerState, ContainerStatus, Mount, PodStatus
 from kube.cri.linux import LinuxContainerConfig
-from kube.cri.programs.companions import mark_as_companion
 from kube.cri.programs.entry_points import check_references
 from kube.cri.programs.file_names import symlink_renamed_file_mounts
 from kube.cri.programs.network import find_target_ports
 from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.programs.running import ProgramPod
 from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
+from kube.cri.simulated.companions import find_container_rule, mark_as_companion
 from kube.cri.simulated.runtime import SimulatedRuntime
 from kube.kubelet import events
 from kube.kubelet.container import VolumeError, all_containers
@@ -122,7 +122,7 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
         config = await super().add_env_mounts_and_limits(config, container, pod, status)
         if self._needs_to_wait(pod, container):
             config = mark_as_companion(config)
-        rule = self._programs.find_container_rule(config)
+        rule = find_container_rule(self._programs, config)
         if rule is None:
             if container in pod.spec.init_containers:
                 self._unsupported.check(pod, container, ())

@@ -8,11 +8,11 @@ from msgspec.structs import replace
 from kube.api.types.core_v1 import Container, Pod, Service
 from kube.client.typed import TypedClient
 from kube.cri.interface import ContainerConfig, Image, ImageSpec
-from kube.cri.programs.companions import mark_as_companion
 from kube.cri.programs.network import find_target_ports
 from kube.cri.programs.references import is_host_program_image
 from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.programs.running import ProgramPod
+from kube.cri.simulated.companions import mark_as_companion
 from kube.cri.simulated.images import is_nonexistent_image
 from kube.kubelet.container import all_containers
 from kube.kubelet.containers.downward import PodRuntimeInfo

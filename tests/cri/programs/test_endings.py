@@ -6,7 +6,7 @@ from contextlib import closing, suppress
 
 import pytest
 
-from kube import Cluster
+from kube import ApiError, Cluster
 from tests.cri.programs.workloads import build_pod, idle
 
 VOLUME = {
@@ -87,7 +87,7 @@ async def test_a_killed_coroutine_changes_neither_its_volume_nor_the_cluster():
                     (folder / "new").write_text("saved")
                 try:
                     await pod.client.get("pod/web")
-                except Exception as error:
+                except ApiError as error:
                     errors.append(str(error))
                 ended.set()
 

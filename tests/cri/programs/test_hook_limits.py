@@ -42,7 +42,9 @@ async def run(cluster, name, *steps, **container):
 async def test_a_container_reads_no_file_of_an_earlier_one_and_the_file_is_kept(tmp_path):
     create = "sqlite3.connect('db').execute('create table notes (text)').rowcount"
     async with start_cluster(tmp_path) as cluster:
-        writes = [f"open({path!r}, 'w').write('a')" for path in ("state", "own", "edited", "/kube-test-kept/a")]
+        writes = [
+            f"open({path!r}, 'w').write('a')" for path in ("state", "own", "edited", "/kube-test-kept/a")
+        ]
         await run(cluster, "first", create, *writes, "open('log', 'a').write('a')")
         (tmp_path / "code/edited").write_text("by the user")
         assert await run(
@@ -76,7 +78,7 @@ async def test_a_read_only_root_protects_the_users_files_and_databases(tmp_path)
 
 async def test_a_process_signals_its_own_daemon_but_no_process_of_the_user(tmp_path):
     wait = [sys.executable, "-c", "import time; time.sleep(600)"]
-    with subprocess.Popen(wait) as decoy:
+    with subprocess.Popen(wait) as decoy:  # noqa: ASYNC220  # it starts at once
         try:
             async with start_cluster(tmp_path) as cluster:
                 assert await run(

@@ -1,6 +1,6 @@
 import pytest
 
-from kube.cri.programs.wait_loops import is_wait_loop, parse_wait_loop
+from kube.cri.simulated.wait_loops import is_wait_loop, parse_wait_loop
 
 NAMESPACE = "$(cat /var/run/secrets/kubernetes.io/serviceaccount/namespace)"
 

@@ -16,8 +16,9 @@ from kube.base.unpatched import asyncio
 from kube.cri.interface import CONTAINER_TYPE, ContainerConfig
 from kube.cri.programs.network import LoopbackNetwork
 from kube.cri.programs.rules import ImageRule
-from kube.cri.programs.wait_loops import AwaitedService, parse_wait_loop
+from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.simulated.plain_commands import CommandEffects, simulate_command
+from kube.cri.simulated.wait_loops import AwaitedService, parse_wait_loop
 
 _ANNOTATION: Final = "kube-actors.dev/companion"
 _RETRY_SECONDS: Final = 0.5
@@ -33,7 +34,13 @@ def is_companion(config: ContainerConfig) -> bool:
     return _ANNOTATION in config.annotations
 
 
-def build_companion_rule(
+def find_container_rule(programs: HostProgramRunner, config: ContainerConfig) -> ImageRule | None:
+    if is_companion(config):
+        return _build_rule(config, programs.network, programs.has_rule)
+    return programs.find_image_rule(config.image)
+
+
+def _build_rule(
     config: ContainerConfig, network: LoopbackNetwork, has_rule: Callable[[str], bool]
 ) -> ImageRule:
     words = (*config.command, *config.args)
