@@ -170,11 +170,11 @@ async def test_a_simulated_pod_that_gets_an_image_with_a_rule_is_not_simulated_f
     await wait_for_message(cluster.client, "changed", "create the pod again")
 
 
-async def test_a_container_without_a_rule_beside_a_program_waits_with_the_remedy(cluster):
+async def test_a_sidecar_that_almost_has_a_rule_waits_with_the_remedy(cluster):
     pod = build_script("mixed", "exec sleep 600")
-    pod["spec"]["containers"].append({"name": "exporter", "image": "exporter"})
+    pod["spec"]["containers"].append({"name": "other", "image": "cal-ler"})
     await cluster.client.apply(pod)
-    await wait_for_message(cluster.client, "mixed", "--runtime simulated")
+    await wait_for_message(cluster.client, "mixed", 'the rule for "caller" almost matches')
 
 
 async def test_coroutines_and_containers_reach_each_other_without_declared_ports(cluster):
