@@ -215,7 +215,7 @@ def build_cluster(port, **service):
             await idle(pod)
 
     programs = {
-        "client": [sys.executable, "-c", PRINT_HOST],
+        "client": {"command": [sys.executable, "-c", PRINT_HOST], "python_hook": False},
         "fixed": {"hostImage": True, "command": [sys.executable, "-c", SERVE.format(port=port)]},
         "moved": moved,
     }
