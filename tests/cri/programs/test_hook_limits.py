@@ -78,7 +78,7 @@ async def test_a_read_only_root_protects_the_users_files_and_databases(tmp_path)
 
 async def test_a_process_signals_its_own_daemon_but_no_process_of_the_user(tmp_path):
     wait = [sys.executable, "-c", "import time; time.sleep(600)"]
-    with subprocess.Popen(wait) as decoy:
+    with subprocess.Popen(wait) as decoy:  # noqa: ASYNC220  # it starts at once
         try:
             async with start_cluster(tmp_path) as cluster:
                 assert await run(
