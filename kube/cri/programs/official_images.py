@@ -1,10 +1,11 @@
 """Runs the installed Postgres and Redis as their official images would. ``image_scripts`` has their entry points."""
 
 import os
-import sys
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
+
+from kube.base.process.interpreter import can_start_python, require_python
 
 _DIRECTORY: Final = Path(__file__).with_name("image_scripts")
 _OWN_OPTIONS: Final = frozenset({"--bind", "--port", "--protected-mode", "-D", "-h", "-p"})
@@ -27,8 +28,9 @@ def find_official_image(command: Sequence[str]) -> OfficialImage | None:
     search_path = os.environ.get("PATH", os.defpath)
     if name == "postgres":
         script = str(_DIRECTORY / "postgres.sh")
+        python = require_python() if can_start_python() else "python3"
         # With these, psql and pg_isready in probes find the server's socket.
-        variables = {"PGHOST": "/tmp", "PGPORT": "$(POD_PORT_5432)", "KUBE_PYTHON": sys.executable}  # noqa: S108  # the pod's own
+        variables = {"PGHOST": "/tmp", "PGPORT": "$(POD_PORT_5432)", "KUBE_PYTHON": python}  # noqa: S108  # the pod's own
         return OfficialImage(("sh", script, "-h", "$(POD_HOST)", *options), variables)
     if name == "redis-server":
         # The script comes first in PATH, because many pods have the command redis-server.
