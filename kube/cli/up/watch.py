@@ -12,19 +12,18 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.api.helpers.pods import is_phase_terminal
-from kube.api.types.core_v1 import Pod
+from kube.api.types.core_v1 import Container, Pod
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.concurrency.tasks import TaskOwner
 from kube.cli.errors import CommandError, warn
 from kube.cli.flags.programs import load_image_rules
-from kube.cli.up.program_sources import ProgramSources, find_sources, list_roots
 from kube.cli.up.sources import read_manifests
 from kube.cluster.cluster import Cluster
 from kube.cluster.manifest_changes import describe_rejection
+from kube.cluster.program_sources import ProgramSources, find_sources, list_roots
 from kube.cri.programs.rules import find_image_rule
-from kube.kubelet.container import all_containers
 from kube.sdk.manifest_reader import is_url
 from kube.sdk.rendering import RenderError
 from kube.sdk.sources import MANIFEST_SUFFIXES
@@ -121,7 +120,7 @@ class SourceWatcher:
             await cluster.remove_program(image)
         self._loaded_rules, after = loaded, cluster.config.image_rules
         for pod in await self._list_restartable_pods():
-            images = [each.image for each in all_containers(pod.spec)]
+            images = [each.image for each in _list_containers(pod)]
             if any(
                 find_image_rule(after, each) not in (None, find_image_rule(before, each)) for each in images
             ):
@@ -151,7 +150,7 @@ class SourceWatcher:
                 list(
                     filter(
                         None,
-                        (find(each.image, (*each.command, *each.args)) for each in all_containers(pod.spec)),
+                        (find(each.image, (*each.command, *each.args)) for each in _list_containers(pod)),
                     )
                 )
                 for pod in pods
@@ -190,3 +189,7 @@ class SourceWatcher:
             await client.create(Pod(metadata=metadata, spec=replace(pod.spec, ephemeral_containers=())))
         except (ApiError, TimeoutError) as error:
             warn([f"pod/{old.name} could not be created again: {error}"])
+
+
+def _list_containers(pod: Pod) -> tuple[Container, ...]:
+    return *pod.spec.init_containers, *pod.spec.containers

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from kube import Cluster, ImageRule
-from kube.cli.up.program_sources import find_sources
+from kube.cluster.program_sources import find_sources
 from tests.cri.programs.workloads import ask_name, build_deployment, build_pod, build_service, greet_and_echo
 from tests.e2e.harness import wait_until
 from tests.platforms import needs
