@@ -17,10 +17,11 @@ async def publish(real_node_ips, **settings):
     programs = SimpleNamespace(
         real_nodes=SimpleNamespace(running_node_ips=lambda: real_node_ips),
         runner=SimpleNamespace(network=None),
+        resolve_address=None,
     )
     machines = SimpleNamespace(programs=programs, runtime=("", ""))
     async with aclosing(
-        HostPortPublisher(config, SimpleNamespace(clock=SystemClock()), machines, {})
+        HostPortPublisher(config, SimpleNamespace(clock=SystemClock()), machines, {}, None)
     ) as publisher:
         return await publisher.publish_ports()
 

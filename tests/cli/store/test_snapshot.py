@@ -90,7 +90,7 @@ def test_a_restored_store_gets_its_own_id(backup: Path, tmp_path: Path, replicas
 
 @pytest.mark.parametrize(
     ("flags", "added"),
-    [("", 10**9), ("--bump-revision 1000000 --mark-compacted", 10**6), ("--bump-revision 0", 0)],
+    [("--bump-revision 1000000 --mark-compacted", 10**6), ("--bump-revision 0", 0)],
 )
 def test_a_restored_store_continues_above_the_revisions_that_clients_have_seen(
     backup: Path, tmp_path: Path, flags: str, added: int
@@ -99,6 +99,18 @@ def test_a_restored_store_continues_above_the_revisions_that_clients_have_seen(
     assert asyncio.run(write(tmp_path / "new", 1, 30)) == 30
     run("save", tmp_path / "again", "--data-dir", tmp_path / "new")
     assert status_of(tmp_path / "again")["revision"] == added + 21 + 30
+
+
+def test_a_later_restore_of_the_same_backup_continues_above_the_earlier_one(
+    backup: Path, tmp_path: Path
+) -> None:
+    revisions = [21]
+    for name in ("first", "second"):
+        assert run("restore", backup, "--data-dir", tmp_path / name).exit_code == 0
+        asyncio.run(write(tmp_path / name, 1, 30))
+        run("save", tmp_path / "again", "--data-dir", tmp_path / name)
+        revisions.append(status_of(tmp_path / "again")["revision"])
+        assert revisions[-1] - 30 > revisions[-2]
 
 
 def test_members_of_several_processes_are_restored_one_by_one(backup: Path, tmp_path: Path) -> None:

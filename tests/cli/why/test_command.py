@@ -135,7 +135,7 @@ async def test_a_cluster_is_chosen_by_name_and_an_error_suggests_the_others() ->
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("policy", "exit_code", "reason"),
-    [("OnFailure", 0, "MissingProgram:"), ("Never", 0, "ContainerStatusUnknown:"), ("Never", 1, "Error:")],
+    [("OnFailure", 0, "MissingProgram:"), ("Never", 0, "143"), ("Never", 1, "Error:")],
 )
 async def test_a_job_is_explained_after_a_restart_without_its_program(
     tmp_path: Path, policy: str, exit_code: int, reason: str

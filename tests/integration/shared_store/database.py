@@ -27,6 +27,9 @@ class Database:
         self._row_counts.put_nowait(len(path.read_text()))
         await asyncio.Event().wait()
 
+    def has_no_new_start(self):
+        return self._row_counts.empty()
+
     async def count_rows_at_next_start(self):
         return await asyncio.wait_for(self._row_counts.get(), 60)
 

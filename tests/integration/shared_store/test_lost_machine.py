@@ -1,4 +1,4 @@
-"""A database never starts on an empty volume unannounced."""
+"""A database never starts on an volume that has turned empty."""
 
 import asyncio
 import re
@@ -135,24 +135,24 @@ async def test_a_pod_gets_no_volume_whose_files_would_be_lost(machine):
         assert (await cluster.client.get("pod/db-0")).status.phase == "Pending"
 
 
-async def test_pods_whose_files_were_temporary_start_with_an_event(machine, database, monkeypatch):
+async def test_pods_whose_files_were_temporary_wait(machine, database, monkeypatch):
     monkeypatch.setattr(ClusterPrograms, "_require_data_dir", lambda _: None)  # as release 0.11.0 allowed
     async with machine(None) as cluster:
         await write_first_rows(cluster, database)
     async with machine("new") as cluster:
         for pod in ("db-0", "second-0"):
-            assert await database.count_rows_at_next_start() == 1
-            assert "starts on an empty volume" in await wait_for_missing_files(cluster, pod)
+            assert "kubectl delete" in await wait_for_missing_files(cluster, pod)
+        assert database.has_no_new_start()
 
 
-async def test_pods_that_move_away_from_the_files_of_a_shared_volume_start_with_an_event(machine, database):
+async def test_pods_that_move_away_from_the_files_of_a_shared_volume_wait(machine, database):
     async with machine("lost") as lost:
         await write_first_rows(lost, database, access="ReadWriteMany")
     async with machine("other") as other:
         await delete_node(other, "node-0")
         for pod in ("db-0", "second-0"):
-            assert await database.count_rows_at_next_start() == 1
-            assert "starts on an empty volume" in await wait_for_missing_files(other, pod)
+            assert "kubectl delete" in await wait_for_missing_files(other, pod)
+        assert database.has_no_new_start()
 
 
 @pytest.mark.parametrize("has_directory", [False, True])
