@@ -23,7 +23,7 @@ _PATTERN: Final = re.compile(
 )
 
 
-class ServicePort(NamedTuple):
+class PublishedService(NamedTuple):
     text: str
     """What the user wrote after the host's port."""
     host_port: int
@@ -33,9 +33,9 @@ class ServicePort(NamedTuple):
     """The number or name of the Service's port, or "" for its first TCP port."""
 
 
-def split_published_ports(texts: Iterable[str]) -> tuple[list[ServicePort], list[str]]:
+def split_published_ports(texts: Iterable[str]) -> tuple[list[PublishedService], list[str]]:
     """Returns the ports of Services, and the texts for ports of nodes. Raises ValueError."""
-    services: dict[str, ServicePort] = {}
+    services: dict[str, PublishedService] = {}
     others = []
     for text in texts:
         target = text.partition(":")[2]
@@ -49,7 +49,9 @@ def split_published_ports(texts: Iterable[str]) -> tuple[list[ServicePort], list
             )
         if target in services:
             raise ValueError(f"{target} is published twice: leave out {text}")
-        services[target] = ServicePort(target, int(found[1]), found[2], found[3] or "default", found[4] or "")
+        services[target] = PublishedService(
+            target, int(found[1]), found[2], found[3] or "default", found[4] or ""
+        )
     return list(services.values()), others
 
 
@@ -62,9 +64,9 @@ class ServicePublisher:
         self._client = client
         self._resolve = resolve
         self._proxies: list[TCPProxy] = []
-        self._errors: dict[ServicePort, str] = {}
+        self._errors: dict[PublishedService, str] = {}
 
-    async def publish(self, wanted: ServicePort) -> int:
+    async def publish(self, wanted: PublishedService) -> int:
         """Returns the host's port. Raises ListenError."""
         try:
             listening = socket.create_server((_HOST, wanted.host_port))
@@ -76,7 +78,7 @@ class ServicePublisher:
         await self._proxies[-1].start_accepting(listening)
         return port
 
-    async def _dial(self, wanted: ServicePort, _: socket.socket) -> Streams:
+    async def _dial(self, wanted: PublishedService, _: socket.socket) -> Streams:
         try:
             service = await self._client.get(Service, wanted.name, namespace=wanted.namespace)
             address = await self._resolve(

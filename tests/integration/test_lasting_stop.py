@@ -82,8 +82,8 @@ async def test_an_interrupted_container_keeps_its_exit_code_and_its_log(tmp_path
 
 
 async def test_a_job_in_a_container_finishes_during_the_stop_after_its_hook(tmp_path, real_node):
-    script = "trap 'cat /tmp/hook; exit 0' TERM; echo started; sleep 600 & wait"
-    hook = {"preStop": {"exec": {"command": ["sh", "-c", "echo hooked >/tmp/hook"]}}}
+    script = "trap 'cat $HOME/hook; exit 0' TERM; echo started; sleep 600 & wait"
+    hook = {"preStop": {"exec": {"command": ["sh", "-c", "echo hooked >$HOME/hook"]}}}
     job = build_job("task", build_pod_spec("shell", command=["sh", "-c", script], lifecycle=hook))
     cluster = Cluster(data_dir=tmp_path, programs={"shell": "host-image"}, manifests=[job])
     async with cluster:
