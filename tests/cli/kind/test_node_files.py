@@ -27,6 +27,7 @@ nodes:
 - role: worker
 """
 NODES = ("kind-control-plane", "kind-worker")
+DELETE = f"$({shlex.quote(sys.executable)} -m kube kind)/kind delete cluster --kubeconfig admin"
 
 
 @pytest.fixture
@@ -53,7 +54,7 @@ async def client(real_node: None, shell: Shell) -> AsyncIterator[Client]:
         async with Client.from_kubeconfig(shell.home / "admin") as client:
             yield client
     finally:
-        await asyncio.to_thread(shell.run, f"{kube} down kind-kind || true")
+        await asyncio.to_thread(shell.run, DELETE)
 
 
 async def create_pod(client: Client, node: str, script: str, **volumes: Any) -> str:
@@ -126,9 +127,11 @@ async def test_each_node_has_its_own_files_which_go_with_the_cluster(shell: Shel
         assert await run_pod(client, node, "cat /run/data/file", data=source) == [node]
 
     assert {each.name: each.read_text() for each in data.iterdir()} == {"file": "mine"}
-    assert len(list(shell.home.glob(f"temporary/*/*/files{data}/file"))) == len(NODES)
-    await asyncio.to_thread(shell.run, f"{shlex.quote(sys.executable)} -m kube down kind-kind")
-    assert not list(shell.home.glob("temporary/kube-nodes-*"))
+    assert len(list(shell.home.glob(f".kube/kube-actors/kind-kind/data/nodes/*/files{data}/file"))) == len(
+        NODES
+    )
+    await asyncio.to_thread(shell.run, DELETE)
+    assert not (shell.home / ".kube/kube-actors/kind-kind/data").exists()
 
 
 async def test_only_a_writable_extra_mount_changes_the_files_of_the_machine(

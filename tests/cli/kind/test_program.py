@@ -29,7 +29,7 @@ HEAD = "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n"
 def shell(tmp_path: Path) -> Iterator[Shell]:
     made = Shell(tmp_path)
     yield made
-    made.run("kube down --all")
+    made.run("$(kube kind)/kind delete clusters --all; kube down --all")
 
 
 @pytest.mark.long

@@ -144,6 +144,8 @@ async def test_a_job_is_explained_after_a_restart_without_its_program(
         return exit_code or await asyncio.Event().wait()
 
     spec = {"template": build_pod(spec={"restartPolicy": policy})}
+    if policy == "Never" and not exit_code:
+        spec["backoffLimit"] = 0  # or a replacement, which lacks its program, would be explained
     del spec["template"]["kind"], spec["template"]["apiVersion"]
     job = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "work"}, "spec": spec}
     async with Cluster(data_dir=tmp_path / "data", programs={"web": work}, manifests=job) as cluster:
