@@ -313,7 +313,9 @@ ROWS = {
 
 SAME_AS = {
     "StoreClient.watch(sink)": "Store.watch(sink)",
+    "Cluster.set_program(program)": "ImageRule(run)",
     "ClusterConfig(programs)": "ImageRule(run)",
+    "KubeServer.set_program(program)": "ImageRule(run)",
     "Client.wait_for(name)": "Client.wait_for(predicate)",
     "BlockingClient.wait_for(name)": "Client.wait_for(predicate)",
     "BlockingClient.wait_for(predicate)": "Client.wait_for(predicate)",
