@@ -110,7 +110,7 @@ class OciContainerManager:
 
     def _relocate_log(self, record: ContainerRecord) -> None:
         """The data directory may have been restored at another path. A log is in logs/POD/CONTAINER of its node."""
-        if record.status.log_path:
+        if record.status.state is ContainerState.EXITED and record.status.log_path:
             here = self.folder.parents[1].joinpath(*Path(record.status.log_path).parts[-4:])
             if here.exists():
                 record.status = replace(record.status, log_path=str(here))

@@ -111,12 +111,12 @@ class OciNode:
 
 def make(options: NodeRuntimeOptions) -> NodeRuntime:
     store = ImageStore(options.images, options.registries, options.clock)
+    return OciNode(options, HostImageService(lambda: list_host_images(options), store))
 
-    def list_host_images() -> list[ImageRule]:
-        rules = () if options.programs is None else options.programs.rules
-        return [*(each for each in rules if each.host_image), *options.host_images]
 
-    return OciNode(options, HostImageService(list_host_images, store))
+def list_host_images(options: NodeRuntimeOptions) -> list[ImageRule]:
+    rules = () if options.programs is None else options.programs.rules
+    return [*(each for each in rules if each.host_image), *options.host_images]
 
 
 async def run_test_container(folder: Path, *, in_memory: bool = False) -> str:

@@ -261,7 +261,12 @@ async def test_the_rule_of_a_plain_command_hides_no_host_image_from_a_runtime(
     from kube.actors.node import container_node
 
     def refuse_node(_name: str, options: Any) -> None:
-        assert [find_image_rule(options.host_images, each).image for each in ("plain", "app")] == ["*", "app"]
+        from kube.cri.oci.node import list_host_images
+
+        assert [find_image_rule(list_host_images(options), each).image for each in ("plain", "app")] == [
+            "*",
+            "app",
+        ]
         raise RuntimeUnavailableError("checked")
 
     monkeypatch.setattr(container_node, "choose_runtime", AsyncMock())
