@@ -4,12 +4,10 @@ The first run stores the obstacle and little else. The second has all components
 start. The policy and the webhooks match all resources, also those that a start will write in the future.
 """
 
-import asyncio
 import base64
 import socket
 from collections.abc import Iterator
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -285,19 +283,10 @@ async def test_a_node_that_gets_no_addresses_is_waited_for_only_so_long(
 
 
 async def test_a_start_that_fails_names_the_last_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    limit = asyncio.timeout(None)
-
     async def without_leader(_: DefaultObjectBootstrapper) -> None:
-        limit.reschedule(0)
+        monkeypatch.setattr(start_module, "STARTUP_TIMEOUT_SECONDS", 0)
         raise NoLeaderError
 
     monkeypatch.setattr(DefaultObjectBootstrapper, "ensure_namespaces", without_leader)
-    monkeypatch.setattr(
-        start_module,
-        "asyncio",
-        SimpleNamespace(
-            **vars(asyncio) | {"timeout": lambda seconds: limit if seconds else asyncio.timeout(None)}
-        ),
-    )
-    with pytest.raises(TimeoutError, match=r"the API server was not ready .*: etcdserver: no leader"):
+    with pytest.raises(TimeoutError, match=r"the API server was not ready, .*: etcdserver: no leader"):
         await Cluster().start()
