@@ -76,7 +76,7 @@ def test_the_help_begins_with_up_and_ends_with_the_standalone_components() -> No
     assert sections[-2].startswith("Standalone components:")
 
 
-@pytest.mark.parametrize(("line", "offered"), [("kube da", "dashboard"), ("kube list --ou", "--output")])
+@pytest.mark.parametrize(("line", "offered"), [("kube das", "dashboard"), ("kube list --ou", "--output")])
 def test_a_shell_completes_commands_and_options(line: str, offered: str) -> None:
     shell = {"_KUBE_COMPLETE": "bash_complete", "COMP_WORDS": line, "COMP_CWORD": str(line.count(" "))}
     assert CliRunner().invoke(kube, env=shell).output.split() == [f"plain,{offered}"]

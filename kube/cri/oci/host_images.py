@@ -51,7 +51,10 @@ class HostImageService:
         self,
         get_rules: Callable[[], Sequence[ImageRule]],
         others: MountableImageService,
+        *,
+        can_pull: bool = False,
     ) -> None:
+        self._can_pull = can_pull
         self._get_rules = get_rules
         self._others = others
         """The image service for all other images."""
@@ -59,7 +62,7 @@ class HostImageService:
         self._working_dir = str(Path.cwd())
 
     def _find_host_image(self, name: str) -> Image | None:
-        rule = find_image_rule(self._get_rules(), name)
+        rule = find_image_rule(self._get_rules(), name, can_pull=self._can_pull)
         if rule is None or not rule.host_image:
             return None
         return Image(id=PREFIX + name)

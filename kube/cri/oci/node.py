@@ -111,7 +111,7 @@ class OciNode:
 
 def make(options: NodeRuntimeOptions) -> NodeRuntime:
     store = ImageStore(options.images, options.registries, options.clock)
-    return OciNode(options, HostImageService(lambda: list_host_images(options), store))
+    return OciNode(options, HostImageService(lambda: list_host_images(options), store, can_pull=True))
 
 
 def list_host_images(options: NodeRuntimeOptions) -> list[ImageRule]:

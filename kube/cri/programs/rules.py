@@ -231,10 +231,11 @@ def split_app(target: str) -> tuple[str, str]:
     return module, name
 
 
-def find_image_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:
+def find_image_rule(rules: Sequence[ImageRule], image: str, *, can_pull: bool = False) -> ImageRule | None:
     """Returns the first rule that matches the image, or None. For an allowed ``host://`` or ``python://``
     image, returns a new rule that runs the program that the image names.
 
+    The last parts of a name count too, unless the node ``can_pull`` the image itself.
     Raises RuntimeServiceError if a ``python://`` image names a function that does not exist.
     """
     if is_host_program_image(image):
@@ -250,6 +251,8 @@ def find_image_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:
             return rule
         if rule.host_image and _matches_on_docker_hub(rule.image, image):
             return rule
+    if can_pull:
+        return None
     return next((rule for rule in rules if matches_any_spelling(rule.image, image)), None)
 
 

@@ -196,7 +196,7 @@ async def test_the_list_of_admission_plugins_is_that_of_a_server(monkeypatch: py
         ({"service_cluster_ip_range": "10.0.0.0/24,fd00::/48"}, "shortest allowed prefix length"),
         ({"service_cluster_ip_range": "10.0.0.0/30"}, "at least 8"),
         ({"service_cluster_ip_range": "10.0.0.0/29", "runtime": "oci"}, "at least 16"),
-        ({"service_cluster_ip_range": "10.0.0.0/24", "data_dir": "data"}, "in memory"),
+        ({"service_cluster_ip_range": "10.0.0.0/24", "store": "etcd://127.0.0.1:1"}, "not share its store"),
     ],
 )
 def test_a_cluster_refuses_wrong_settings(settings: dict[str, Any], message: str) -> None:

@@ -169,8 +169,10 @@ async def test_a_mounted_file_keeps_its_name_for_a_program(runtime: str, real_no
         ("*", "host:///bin/sh", False),
     ],
 )
-def test_host_image_patterns_match_images(pattern: str, image: str, matches: bool) -> None:
-    assert (find_image_rule(parse_host_images([pattern]), image) is not None) == matches
+def test_host_image_patterns_match_whole_names_where_images_can_be_pulled(
+    pattern: str, image: str, matches: bool
+) -> None:
+    assert (find_image_rule(parse_host_images([pattern]), image, can_pull=True) is not None) == matches
 
 
 @pytest.mark.parametrize("text", ["", "=a", "a=", "a='", "a b", "host://a"])
