@@ -4,6 +4,7 @@ import asyncio
 import inspect
 from functools import partial
 from importlib import import_module
+from typing import TypeAliasType, get_args, get_origin
 
 import pytest
 
@@ -84,7 +85,7 @@ AWAITED = {
     *(f"{each}.wait_for({name})" for each in ("Client", "BlockingClient") for name in ("name", "predicate")),
 }
 """These take both kinds of function, which the tests below and the client's contract check."""
-MADE_BY_THE_PROJECT = ("Environment(", "Faults(", "PodProgram(", "Rule(")
+MADE_BY_THE_PROJECT = ("Environment(", "Faults(", "PodProgram(", "RequestLog(", "Rule(")
 
 
 def list_parameters():
@@ -114,14 +115,21 @@ def list_parameters():
                     yield from ((f"{owner}({each.name})", each.annotation) for each in parameters)
 
 
+def spell_out(annotation):
+    """Adds the values of the type aliases in an annotation to its text."""
+    origin = get_origin(annotation) or annotation
+    parts = [*get_args(annotation), *([origin.__value__] if isinstance(origin, TypeAliasType) else ())]
+    return " ".join([str(annotation), *map(spell_out, parts)])
+
+
 @pytest.mark.long
 def test_each_parameter_for_a_callback_is_known_here():
     """One whose type is a function that returns an Awaitable needs no entry."""
     found = {
         name
         for name, annotation in list_parameters()
-        if "Callable" in str(annotation)
-        and "Awaitable" not in str(annotation)
+        if "Callable" in spell_out(annotation)
+        and "Awaitable" not in spell_out(annotation)
         and not name.startswith(MADE_BY_THE_PROJECT)
     }
     assert found == REFUSED.keys() | AWAITED
