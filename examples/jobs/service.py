@@ -20,6 +20,8 @@ from kube.api.types.core_v1 import Pod
 HERE = Path(__file__).parent
 KEEP_SECONDS = 24 * 3600
 """How long a finished Job stays, with its log and its result."""
+MAX_INPUT_BYTES = 10_000
+"""The input is an argument of a process. Keep larger ones in a volume."""
 RELEASE_KEY = b"/service/release"
 
 
@@ -48,13 +50,12 @@ async def report(_: Request, error: ApiError) -> JSONResponse:
     return JSONResponse({"detail": error.message}, error.code)
 
 
-def build_job(name: str, image: str, task: str, text: str) -> dict[str, Any]:
+def build_job(name: str, image: str, task: str, data: bytes) -> dict[str, Any]:
     container = {
         "name": "task",
         "image": image,
-        "args": [
-            each.replace("$", "$$") for each in (task, text)
-        ],  # Kubernetes expands $(NAME), and reads $$ as $
+        # The cluster would expand $(NAME) and the paths of volumes in plain text.
+        "args": [task.encode().hex(), data.hex()],
         "env": [{"name": "RESULT_FILE", "value": "/dev/termination-log"}],
         "resources": {"requests": {"cpu": "250m", "memory": "32Mi"}},
     }
@@ -93,17 +94,22 @@ async def release(number: int) -> None:
 @app.put("/jobs/{name}", status_code=202)
 async def submit(name: str, task: str, request: Request) -> None:
     """Returns when the Job is on disk. The status 409 means that it was accepted earlier."""
+    if len(data := await request.body()) > MAX_INPUT_BYTES:
+        raise HTTPException(413, f"an input may have at most {MAX_INPUT_BYTES} bytes")
     stored = (await cluster.store.range(RELEASE_KEY)).kvs
     image = stored[0].value.decode() if stored else "worker:1"
-    await cluster.client.create(build_job(name, image, task, (await request.body()).decode()))
+    await cluster.client.create(build_job(name, image, task, data))
 
 
 @app.get("/jobs/{name}")
 async def get_job(name: str) -> dict[str, str | None]:
     state = get_state(await cluster.client.get(Job, name))
     for pod in await cluster.client.list(Pod, label_selector=f"job-name={name}"):
-        if pod.status.phase == "Succeeded" and (end := pod.status.container_statuses[0].state.terminated):
+        end = next((each.state.terminated for each in pod.status.container_statuses), None)
+        if end is not None and end.exit_code == 0:
             return {"state": state, "result": end.message, "log": await cluster.client.logs(pod)}
+        if end is not None and state == "Failed" and end.reason == "Error":
+            return {"state": state, "result": None, "log": await cluster.client.logs(pod)}
     return {"state": state, "result": None, "log": None}
 
 

@@ -24,10 +24,11 @@ STOPS = 0 if os.name == "nt" else 2  # Windows has no SIGTERM
 KILLS = 1
 TIMEOUT_SECONDS = 600
 HERE = Path(__file__).parent
+ODD_INPUT = "for $$5 at $(HOSTNAME), see /dev/termination-log"
 RECORDER = """
 def record(event):
     with open(Path(__file__).with_name("runs"), "a") as runs:
-        runs.write(f"{event} {sys.argv[2]}\\n")
+        runs.write(f"{event} {bytes.fromhex(sys.argv[2]).decode()}\\n")
 
 record("start")
 TASKS["slow-digest"] = lambda text: (sleep("0.5"), digest(text))[1]
@@ -127,17 +128,18 @@ def run_jobs(project: Path, rng: random.Random) -> tuple[dict[str, int], dict[st
 def test_no_job_is_lost_and_none_that_has_finished_runs_again(project: Path) -> None:
     releases, finished = run_jobs(project, random.Random(1))
     with serve(project, "stop") as send:
-        send("PUT", "/jobs/broken?task=sleep", "for $$5 at $(HOSTNAME)")
+        send("PUT", "/jobs/broken?task=sleep", ODD_INPUT)
         wait_for(lambda: "Active" not in send("GET", "/jobs"))
     for words in (["save", "backup"], ["delete"], ["restore", "backup"]):
         command = [sys.executable, "-m", "kube", "data", *words, "--data-dir=data"]
         subprocess.run(command, cwd=project, check=True)  # noqa: S603  # this Python
     with serve(project, "stop") as send:
         assert send("GET", "/jobs") == {"Complete": JOBS, "Failed": 1}
+        assert "ValueError" in send("GET", "/jobs/broken")["log"]
         for name, release in releases.items():
             job = send("GET", f"/jobs/{name}")
             assert job["result"] == hashlib.sha256(name.encode()).hexdigest()
             assert job["log"].split() == [f"worker_{release}", "runs", "slow-digest"]
     starts = list_runs(project, "start")
     assert {name: starts.count(name) for name in finished} == finished
-    assert starts.count("for $$5 at $(HOSTNAME)") == 2
+    assert starts.count(ODD_INPUT) == 2

@@ -54,6 +54,7 @@ async def save_data_directory(directory: Path, file: Path) -> None:
     """Raises DataDirectoryError, StoreError or OSError."""
     if (stored := read_store_info(directory)) is None:
         raise DataDirectoryError(f"{directory} contains no store: name the cluster's --data-dir or data_dir")
+    _require_safe_target(directory, file)
     require_replaceable(file, snapshots.MAGIC, "a snapshot")
     async with open_store(directory) as store:  # its lock keeps a cluster from starting meanwhile
         contents = await read_snapshot_contents(store, {}, prefix=b"")
@@ -62,6 +63,16 @@ async def save_data_directory(directory: Path, file: Path) -> None:
         )
         whole = replace(contents, replicas=len(stored.members), settings=settings, time=SystemClock().now())
         _write_backup(whole, directory / _NODES, file)
+
+
+def _require_safe_target(directory: Path, file: Path) -> None:
+    own = (path.resolve() for pattern in _OWN_PATTERNS for path in directory.glob(pattern))
+    if any(map(file.resolve().is_relative_to, own)):
+        raise DataDirectoryError(
+            f"{file} would be deleted with the cluster's data: save it outside of {directory}"
+        )
+    if not file.parent.is_dir():
+        raise DataDirectoryError(f"there is no directory {file.parent}: create it first")
 
 
 def _write_backup(contents: snapshots.SnapshotContents, root: Path, file: Path) -> None:

@@ -133,6 +133,13 @@ async def test_a_damaged_backup_leaves_nothing_and_only_a_clusters_files_are_del
     assert [each.name for each in directory.iterdir()] == ["notes.txt"]
 
 
+async def test_a_backup_is_not_saved_where_it_would_be_deleted_with_the_data(tmp_path):
+    async with Cluster(data_dir=tmp_path, programs={"web": add_row}) as cluster:
+        await write_row(cluster, "a")
+    for name, cause in (("nodes/backup", "would be deleted"), ("missing/backup", "create it first")):
+        assert cause in await run_command("save", tmp_path / name, "--data-dir", tmp_path, exit_code=1)
+
+
 async def test_each_copy_has_its_own_files_and_never_starts_without_them():
     programs = {"web": add_row}
     async with Cluster(programs=programs) as cluster:

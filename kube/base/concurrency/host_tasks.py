@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from kube.base.callbacks import to_exception
-from kube.base.concurrency.tasks import TaskOwner, loop_lag_tolerant_timeout, wait_for_task
+from kube.base.concurrency.tasks import TaskOwner, close_task, loop_lag_tolerant_timeout, wait_for_task
 from kube.base.logging import USER, get_logger
 from kube.base.unpatched import asyncio
 
@@ -73,10 +73,7 @@ async def abort_tasks(tasks: list[asyncio.Task[Any]]) -> None:
         await wait_for_tasks(tasks, _ABORT_SECONDS)
     finally:
         for task in tasks:
-            coroutine: Any = task.get_coro()
-            with suppress(Exception, asyncio.CancelledError):  # it may await again while it is closed
-                coroutine.close()
-            task.cancel()
+            close_task(task)
     await wait_for_tasks(tasks, _ABORT_SECONDS)
 
 

@@ -1,8 +1,9 @@
 """Manages asyncio tasks. Each task has an owner, which names it, handles its exceptions and cancels it."""
 
 from collections.abc import AsyncIterator, Callable, Coroutine
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from typing import Any, Final, Self
+from weakref import WeakSet
 
 from kube.base.logging import USER, get_logger
 from kube.base.unpatched import asyncio
@@ -11,6 +12,8 @@ ErrorHandler = Callable[["asyncio.Task[Any]", BaseException], None]
 
 
 _MIN_TIMEOUT_ITERATIONS: Final = 5
+_CLOSED_TASKS: Final[WeakSet[asyncio.Task[Any]]] = WeakSet()
+"""Such a task ends with a RuntimeError when it resumes its closed coroutine, which is no failure of its code."""
 
 
 class TaskOwner:
@@ -89,7 +92,7 @@ class TaskOwner:
         if task not in self._tasks:
             return  # `aclose` has already handled this task
         del self._tasks[task]
-        if not task.cancelled() and (exception := task.exception()) is not None:
+        if not task.cancelled() and (exception := task.exception()) is not None and task not in _CLOSED_TASKS:
             self._on_error(task, exception)
 
     def _record_failure(self, task: asyncio.Task[Any], exception: BaseException) -> None:
@@ -97,6 +100,17 @@ class TaskOwner:
         get_logger(USER).error("task failed", task=task.get_name(), exc_info=exception)
         if self.failure is None:
             self.failure = exception
+
+
+def close_task(task: asyncio.Task[Any]) -> None:
+    """Ends a task that ignores its cancellation, by raising GeneratorExit in its coroutine."""
+    if task.done():
+        return
+    _CLOSED_TASKS.add(task)
+    coroutine: Any = task.get_coro()
+    with suppress(Exception, asyncio.CancelledError):  # it may await again while it is closed
+        task.get_context().run(coroutine.close)
+    task.cancel()
 
 
 async def finish_despite_cancellation[T](cleanup: Coroutine[Any, Any, T], *, name: str) -> T:

@@ -54,6 +54,8 @@ class SourceWatcher:
         self._flags = flags
         self._rules_file = None if flags.programs_file is None else flags.programs_file.resolve()
         self._loaded_rules = load_image_rules(flags.programs, flags.programs_file)
+        self._has_pending_rules = False
+        """Rules that have failed are tried again at any save, which may bring a missing module."""
         data_dir = cluster.config.data_dir
         self._ignored = () if data_dir is None else (Path(data_dir).resolve(),)
         self._changed: set[Path] = set()
@@ -107,7 +109,8 @@ class SourceWatcher:
             warn([f"changes in {folder} are not noticed: {error}. Give the rules a smaller directory"])
 
     async def _reload_rules(self, changed: Collection[Path]) -> None:
-        if self._rules_file not in changed:
+        self._has_pending_rules |= self._rules_file in changed
+        if not self._has_pending_rules:
             return
         cluster, before = self._cluster, self._cluster.config.image_rules
         loaded = await asyncio.to_thread(load_image_rules, self._flags.programs, self._flags.programs_file)
@@ -118,6 +121,8 @@ class SourceWatcher:
                 await cluster.set_program(rule.image, rule)
         for image in removed.intersection(each.image for each in before):
             await cluster.remove_program(image)
+            click.echo(f"Removed the rule for {image}. Its running containers keep their program")
+        self._has_pending_rules = False
         self._loaded_rules, after = loaded, cluster.config.image_rules
         for pod in await self._list_restartable_pods():
             images = [each.image for each in _list_containers(pod)]

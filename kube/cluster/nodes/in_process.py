@@ -241,12 +241,13 @@ class ClusterNodes:
         config = self._config
         named = {*config.runtimes(), *(each.config.runtime for each in self._nodes.values())} - {""}
         runtimes = {self._choices[name].name if name in self._choices else name for name in named}
+        starts_process = rule.is_process and not isinstance(config.clock, LoopClock)
+        if starts_process:  # a misspelt program would seem to need containers
+            await run_in_thread(partial(preflight.check_rules, [rule], strict=True))
         if why := rule_changes.explain_refusal(config, rule, runtimes):
             raise ConfigurationError(f"the rule for {rule.image} can't run: {why}")
-        if rule.is_process and not isinstance(config.clock, LoopClock):
-            await run_in_thread(partial(preflight.check_rules, [rule], strict=True))
-            if rule.app or rule.host_image:
-                await self._api.ensure_listening()
+        if starts_process and (rule.app or rule.host_image):
+            await self._api.ensure_listening()
         async with self._rules_lock:
             await self._replace_rules(rule_changes.insert_rule(config.image_rules, rule), rule.image)
 

@@ -19,7 +19,7 @@ def explain_near_miss(rules: Iterable[ImageRule], image: str) -> str:
         if f"/{path}".endswith(f"/{of_rule}") or f"/{of_rule}".endswith(f"/{path}"):
             return (
                 f'the rule for "{rule.image}" almost matches the image "{image}", which would run nothing. '
-                f'Name the rule "{_remove_tag(image)}", or give this image a rule of its own'
+                f'Give this image a rule of its own. To run one program for all tags, name the rule "{_remove_tag(image)}"'
             )
     return ""
 

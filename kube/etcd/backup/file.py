@@ -224,7 +224,7 @@ def _check_digest(path: Path, size: int, digest: bytes, given: bytes) -> None:
     if not given:
         raise BackupError(
             f"{path} is not a backup, or an incomplete one: it does not end with a SHA-256. For a copy of "
-            "etcd's member/snap/db, which never has one, add --skip-hash-check"
+            "etcd's member/snap/db, which never has one, add --skip-hash-check. For a file of kube data save, use kube data restore"
         )
     if given != digest:
         raise BackupError(f"{path} is damaged: its SHA-256 is wrong")

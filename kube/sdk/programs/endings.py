@@ -13,7 +13,7 @@ from contextlib import suppress
 from contextvars import Context
 from typing import Any, Final
 
-from kube.base.concurrency.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner, close_task
 from kube.base.unpatched import asyncio
 from kube.client.kubeconfig.environment import CURRENT_POD, PodAccess
 from kube.cri.programs.context import ContainerContext
@@ -75,11 +75,10 @@ class _Sweep:
         if tasks and not running:
             running = self._find_tasks()  # a finally block may have started another task
         for task in running:
-            if not attempts:
-                coroutine: Any = task.get_coro()
-                with suppress(Exception, asyncio.CancelledError):  # it may await again while it is closed
-                    task.get_context().run(coroutine.close)
-            task.cancel()
+            if attempts:
+                task.cancel()
+            else:
+                close_task(task)
         if running and attempts:
             self._loop.call_soon(self._cancel, running, attempts - 1)
         else:

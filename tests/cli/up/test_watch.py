@@ -82,6 +82,15 @@ def test_saved_files_reach_only_the_pods_that_use_them(tmp_path):
             wait_until(lambda: starts.read_text() == "ab")
             save("programs.yaml", "web: python server.py\nworker: python -u worker.py")
             wait_until(lambda: starts.read_text() == "abb")
+            save(
+                "programs.yaml",
+                "web: python server.py\nworker: {command: python worker.py, directory: later}",
+            )
+            wait_until(lambda: "there is no directory" in log.read_text())
+            (project / ".later").mkdir()
+            (project / ".later/worker.py").write_text(WORKER.format("c"))
+            (project / ".later").rename(project / "later")
+            wait_until((project / "later/starts.txt").exists)
         finally:
             up.terminate()
     assert log.read_text().count("Restarting pod/web") == 2

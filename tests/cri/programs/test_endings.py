@@ -100,3 +100,18 @@ async def test_a_killed_coroutine_changes_neither_its_volume_nor_the_cluster():
         with closing(sqlite3.connect(folder / "db")) as database:
             assert not database.execute("select * from notes").fetchall()
     assert errors == ["Unauthorized: the container has ended"]
+
+
+async def test_a_coroutine_that_ignores_its_cancellation_is_killed_without_an_internal_error(caplog):
+    started = asyncio.Event()
+
+    async def main(pod):
+        started.set()
+        while True:
+            with suppress(asyncio.CancelledError):
+                await idle(pod)
+
+    async with Cluster(programs={"web": main}, manifests=build_pod(), shutdown_grace_period=0.1):
+        await started.wait()
+    assert "killed before they had stopped: web/" in caplog.text
+    assert "task failed" not in caplog.text

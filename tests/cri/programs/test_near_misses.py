@@ -46,4 +46,4 @@ async def test_no_pod_is_ready_without_the_program_that_was_meant_for_it():
     ]
     async with Cluster(programs={"web": greet, "api:1": idle}, manifests=pods) as cluster:
         await cluster.client.wait_for("pod/web", "Succeeded")
-        assert 'Name the rule "api"' in await wait_for_reason(cluster.client, "MissingProgram", "api")
+        assert 'name the rule "api"' in await wait_for_reason(cluster.client, "MissingProgram", "api")

@@ -21,7 +21,11 @@ def explain_refusal(view: ClusterView, key: ListenerKey, route: Route) -> str:
     if route.endpoints:
         number = route.endpoints[0][1]
         reasons.append(f"the endpoint runs no program that listens on the port {number}")
-        if any(ip in view.programs_by_ip for ip, _ in route.endpoints):
+        if view.is_terminating(route.endpoints[0][0]):
+            reasons.append(
+                "Its pod is terminating. With a preStop sleep, it serves until it gets no more connections"
+            )
+        elif any(ip in view.programs_by_ip for ip, _ in route.endpoints):
             reasons.append("A pod without a readiness probe gets connections while it is still starting")
             reasons.append(f"If the program is a coroutine, it must listen on pod.port({number})")
         elif view.has_program_at(route.endpoints[0][0]):

@@ -196,6 +196,11 @@ class ClusterView:
         pod = self._find_pod_by_ip(ip)
         return pod is not None and any(self._has_rule(each.image) for each in pod.spec.containers)
 
+    def is_terminating(self, ip: str) -> bool:
+        return any(
+            each.status.pod_ip == ip and each.metadata.deletion_timestamp for each in self.pods.values()
+        )
+
     def _find_pod_by_ip(self, ip: str) -> Pod | None:
         for each in self.programs_by_ip.get(ip, ()):
             return self.pods.get(each.uid)

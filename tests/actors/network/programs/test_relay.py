@@ -1,6 +1,7 @@
 """Where a connection goes, and what the user reads if it goes nowhere."""
 
 import pytest
+from msgspec.structs import replace
 
 from kube.base.cause import Cause, because
 from kube.cri.interface import ContainerConfig
@@ -81,6 +82,17 @@ async def test_a_refusal_by_a_program_names_the_probe_and_not_what_opened_the_li
     (fields,) = (each.fields for each in caplog.records if each.name.startswith("kube"))
     assert "without a readiness probe" in fields["reason"]
     assert "cause" not in fields
+
+
+async def test_a_refusal_by_a_terminating_pod_names_the_hook(world, no_waits, caplog):
+    web = pod("web")
+    metadata = replace(web.metadata, deletion_timestamp="2030-01-01T00:00:00Z")
+    world.put(
+        service(), replace(web, metadata=metadata, status=replace(web.status, pod_ip=WEB_IP)), ENDPOINTS
+    )
+    await expect_refusal(await world.look_up(world.start_pod("a")))
+    (reason,) = list_reasons(caplog)
+    assert "With a preStop sleep" in reason
 
 
 async def test_a_connection_after_a_lookup_does_not_wait_for_endpoints(world, caplog):
