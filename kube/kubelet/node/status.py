@@ -59,8 +59,9 @@ SIMULATED_KERNEL_VERSION: Final = "6.12.0-simulated"
 that tools can compare it.
 """
 
-_ANNOTATIONS: Final[Mapping[str, str]] = frozendict({ATTACH_DETACH_ANNOTATION: "true"})
-_NEW_NODE_ANNOTATIONS: Final[Mapping[str, str]] = frozendict({**_ANNOTATIONS, TTL_ANNOTATION: "0"})
+_ANNOTATIONS: Final[Mapping[str, str]] = {ATTACH_DETACH_ANNOTATION: "true"}
+"""This and the next are plain dicts, like all maps in API objects."""
+_NEW_NODE_ANNOTATIONS: Final[Mapping[str, str]] = {**_ANNOTATIONS, TTL_ANNOTATION: "0"}
 """The annotations of a new Node. The TTL annotation is included so that the ``ttl`` controller does not have
 to add it.
 """

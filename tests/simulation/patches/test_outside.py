@@ -59,7 +59,7 @@ def call_own_server(call, **options):
 REFUSALS = {
     "connect on a non-blocking socket": lambda: call_own_server(socket.socket.connect),
     "sendto": lambda: call_own_server(
-        lambda sock, address: sock.sendto(b"", address), type=socket.SOCK_DGRAM
+        lambda sock, _: sock.sendto(b"", ("10.96.0.10", 53)), type=socket.SOCK_DGRAM
     ),
     "create_datagram_endpoint": lambda: asyncio.get_running_loop().create_datagram_endpoint(None),
     "subprocess_exec": lambda: asyncio.create_subprocess_exec(sys.executable, "-V"),
