@@ -308,7 +308,9 @@ def _add_load_rows(report: Report, step: Step, measurement: Measurement) -> None
 
     sample = measurement.sample
     if not measurement.is_reaction_unseen:
-        add("throughput", "1/s", sample.rate, better="more", definition=2, is_main=step.is_closed_loop)
+        # A paced step only repeats its rate. Pods and operators have better rows.
+        is_main = step.is_closed_loop or not (step.is_paced or measurement.costs or measurement.has_seen_pods)
+        add("throughput", "1/s", sample.rate, better="more", definition=2, is_main=is_main)
     if measurement.write_pause is not None:
         add(WRITE_PAUSE, "ms", 1e3 * measurement.write_pause, is_main=True)
     if step.faults:

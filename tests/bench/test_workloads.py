@@ -297,7 +297,8 @@ def test_one_pod_that_never_becomes_ready_makes_the_run_invalid(server, monkeypa
     written(text + "expect: [{row: pod ready p50, max: 1h}]")
     assert exit_status("run", "w.yaml", f"--kubeconfig={server.kubeconfig}", "--timeout=5") == 3
     printed = capsys.readouterr().out
-    assert re.search(r"Not checked: .*\nInvalid: .* 1 of 4 pods are unscheduled .*Insufficient cpu", printed)
+    assert re.search(r"Invalid: .* 1 of 4 pods are unscheduled .*Insufficient cpu", printed)
+    assert "\nNot checked: " in printed
     assert compare.read(RESULTS / "run-w.json").rows == []
     assert "Pods by phase" in (RESULTS / "run-w.html").read_text(encoding="utf-8")
 

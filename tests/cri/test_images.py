@@ -126,9 +126,10 @@ class Node:
 
     async def add(self, cases):
         archive = write_archive(self.path / "images.tar", cases)
-        await (self.node.images.import_archive if self.name == "oci" else self.node._engine.import_image)(
-            archive
-        )
+        if self.name == "oci":
+            await self.node.images._others.import_archive(archive)
+        else:
+            await self.node._engine.import_image(archive)
 
     async def pod(self, uid="uid", linux=None):
         """Returns a function that runs a container to its end, and returns the words of its log."""

@@ -38,7 +38,8 @@ async def test_a_restart_of_the_cluster_is_no_kill_and_a_missing_program_is_no_s
             await cluster.client.apply(manifest())
             await cluster.client.wait_for("pod/web")
             text = await wait_for_explanation(cluster)
-    assert "has restarted once: its node has no record of how it ended" in text
+    assert "has restarted once" in text
+    assert "it ended with exit code 143 (SIGTERM)" in text
     assert "not found" not in text
     async with Cluster(data_dir=tmp_path) as cluster:
         assert "pod is simulated" not in await wait_for_explanation(cluster, "MissingProgram:")

@@ -55,7 +55,7 @@ def call(method, path, body=None):
     return server.getresponse()
 
 assert os.environ["HOSTNAME"].startswith("manager-")
-assert "SITE_OPTS" not in os.environ  # such a variable could make the host run other programs
+assert "JAVA_OPTS" not in os.environ  # such a variable could make the host run other programs
 namespace = os.environ["WATCH_NAMESPACE"]
 for line in call("GET", f"/apis/example.com/v1/namespaces/{namespace}/sites?watch=true"):
     name = json.loads(line)["object"]["metadata"]["name"]
@@ -120,7 +120,7 @@ spec:
         command: [/manager]
         args: ["--metrics=:8443", "--debug=127.0.0.1:8080", --webhook-port=9443]
         ports: [{name: hook, containerPort: 9443}]
-        env: [{name: WATCH_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}, {name: SITE_OPTS, value: a}]
+        env: [{name: WATCH_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}, {name: JAVA_OPTS, value: a}]
         resources: {limits: {cpu: 1}}
         readinessProbe: {tcpSocket: {port: hook}, initialDelaySeconds: 600}
         volumeMounts: [{name: serving, mountPath: CERTIFICATES}]
