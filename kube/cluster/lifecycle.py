@@ -26,6 +26,7 @@ from kube.base.metrics import Metrics
 from kube.base.on_demand import LazyObject
 from kube.base.unpatched import asyncio
 from kube.client.interface import Transport
+from kube.client.kubeconfig.environment import CURRENT_POD
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.changes import ClusterChanges
 from kube.cluster.cleanup import ClusterCleanup
@@ -354,12 +355,13 @@ class ClusterLifecycle:
 
     async def stop(self) -> None:
         """Raises what made the cluster fail, unless ``ActorSystem.wait`` already has."""
-        await self.steps.abort()
-        async with TaskOwner("stop") as tasks:
-            if self._extensions.while_stopping is not None:
-                tasks.start(self._extensions.while_stopping(self._shutdown), name="extension")
-            with attribute_findings(self.clock):
-                await self.cleanup.run()
+        with CURRENT_POD.set(None):  # if a pod stops the cluster, the stop must not end with that pod
+            await self.steps.abort()
+            async with TaskOwner("stop") as tasks:
+                if self._extensions.while_stopping is not None:
+                    tasks.start(self._extensions.while_stopping(self._shutdown), name="extension")
+                with attribute_findings(self.clock):
+                    await self.cleanup.run()
         if self.system.failure is not None and not self.system.has_raised_failure:
             raise self.system.failure
         if self.run is not None and self.run.components.detector is not None:

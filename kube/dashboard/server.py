@@ -93,7 +93,6 @@ class Dashboard:
     def __init__(self, cluster: ObservedCluster, link_advice: str = _LINK_IN_PROGRAM) -> None:
         """``link_advice`` tells a visitor without the token where to find the link."""
         self._cluster = cluster
-        self._clock = cluster.system.clock
         self._link_advice = link_advice
         self._token = urlsafe_b64encode(SeededRandom.system().token(24)).decode()
         self._files = {
@@ -134,7 +133,8 @@ class Dashboard:
             response = HttpResponse(error.code, msgspec.json.encode(status))
         replaced = {name for name, _ in _HEADERS}
         response.headers = [*(each for each in response.headers if each[0] not in replaced), *_HEADERS]
-        response.headers.append(("Cluster-Time", f"{self._clock.now():.3f}"))  # the page's ages count from it
+        # The page's ages count from this time.
+        response.headers.append(("Cluster-Time", f"{self._cluster.system.clock.now():.3f}"))
         return response
 
     async def _route_request(self, request: HttpRequest) -> HandlerResponse:
@@ -192,7 +192,7 @@ class Dashboard:
 
     async def _handle_list_secrets(self, _: Query) -> object:
         maker = TableBuilder(printer_for("", "Secret"), "Metadata", "v1")
-        now = self._clock.now()
+        now = self._cluster.system.clock.now()
         secrets = await self._cluster.reader.list(Secret)
         rows = [maker.build_row(objects.mask_annotations(each), None, now) for each in secrets.items]
         return msgspec.structs.replace(maker.build_header(ListMeta()), rows=tuple(rows))
@@ -204,7 +204,7 @@ class Dashboard:
             cluster.reader,
             name,
             namespace=namespace,
-            now=self._clock.now(),
+            now=self._cluster.system.clock.now(),
             configuration=cluster.scheduler_configuration,
             decide=first_query_value(query, "decision") != "known",
         )
