@@ -12,6 +12,7 @@ import hmac
 import re
 import ssl
 from base64 import urlsafe_b64encode
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -133,8 +134,8 @@ class Dashboard:
             response = HttpResponse(error.code, msgspec.json.encode(status))
         replaced = {name for name, _ in _HEADERS}
         response.headers = [*(each for each in response.headers if each[0] not in replaced), *_HEADERS]
-        # The page's ages count from this time.
-        response.headers.append(("Cluster-Time", f"{self._cluster.system.clock.now():.3f}"))
+        with suppress(RuntimeError):  # the page's ages count from this time, unless the cluster has stopped
+            response.headers.append(("Cluster-Time", f"{self._cluster.system.clock.now():.3f}"))
         return response
 
     async def _route_request(self, request: HttpRequest) -> HandlerResponse:
