@@ -26,7 +26,7 @@ class PodAccess(NamedTuple):
     variables: Mapping[str, str]
     """The pod's own ``$KUBECONFIG`` and related variables."""
     create_client: Callable[[], Any] | None
-    """Returns a new ``Client``. It is None if the pod's spec or rule names a kubeconfig."""
+    """A function that returns a new ``Client``, or None if the pod's spec or rule names a kubeconfig."""
     has_ended: Callable[[], bool]
     """Returns whether the container has exited or was killed."""
     is_in_volume: Callable[[Any], bool]
