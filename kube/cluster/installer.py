@@ -19,13 +19,14 @@ from kube.sdk.chart_hooks import Apply, apply_with_hooks, can_run_pods, is_proce
 from kube.sdk.client import Client
 from kube.sdk.exports import get_map
 from kube.sdk.lenient_apply import LenientApplyClient
-from kube.sdk.manifest_reader import expand_charts, get_whole_chart, preview_upgrade, read_upgraded_chart
+from kube.sdk.manifest_reader import expand_charts, get_whole_chart, preview_upgrade
 from kube.sdk.rendering import Chart
 from kube.sdk.sources import KINDS_APPLIED_FIRST, ManifestItem
 lazy from kube.cluster.certificates import CertManagerSetup
 lazy from kube.cluster.charts.adoption import find_stored_object
-lazy from kube.cluster.charts.helm import Connect, write_kubeconfig
+lazy from kube.cluster.charts.helm import Connect
 lazy from kube.cluster.charts.installation import ChartInstallation
+lazy from kube.cluster.charts.shared_names import using_own_release
 
 
 class OwnCluster(NamedTuple):
@@ -133,27 +134,20 @@ class ManifestInstaller:
         client, own = self._client, self._own
         connect = find_connection(client, own)
         is_unchanged = item.digest in self._unchanged
-        if connect is None or not chart.has_release:
+        if connect is None:
             if not is_unchanged:
-                await apply_with_hooks(client, await self._render_for_stored_objects(chart), apply)
+                await apply_with_hooks(client, chart.objects, apply)
             return
         if self._certificates is not None:
             await self._certificates.prepare(chart.objects)
         runs_pods = (own is None or "job" in own.controllers) and await can_run_pods(client)
-        installation = ChartInstallation(client, item, connect, shared, runs_pods=runs_pods)
-        if own is None:
-            await installation.install_on_other_cluster(self._issue_certificates)
-        else:
-            await installation.install(is_unchanged=is_unchanged, is_store_shared=own.is_store_shared)
-
-    async def _render_for_stored_objects(self, chart: Chart) -> Sequence[ManifestItem]:
-        """If a chart without a release was applied before, ``lookup`` must find the keys that it has generated."""
-        if self._own is not None and self._own.connect is not None:
-            for each in chart.objects:
-                if each.type == ("v1", "Secret") and await find_stored_object(self._client, each):
-                    async with write_kubeconfig(self._own.connect) as config:
-                        return await compute_in_thread(partial(read_upgraded_chart, chart, config))
-        return chart.objects
+        others = {each.digest for each in self._items} - {item.digest}
+        async with using_own_release(client, chart.release, item.digest, others) as labels:
+            installation = ChartInstallation(client, item, connect, shared, labels, runs_pods=runs_pods)
+            if own is None:
+                await installation.install_on_other_cluster(self._issue_certificates)
+            else:
+                await installation.install(is_unchanged=is_unchanged, is_store_shared=own.is_store_shared)
 
     async def _issue_certificates(self) -> None:
         if self._certificates is not None:

@@ -77,7 +77,7 @@ class ManifestRecord(NamedTuple):
 
 
 async def read_manifests(source: Any, client: Client) -> list[ManifestItem]:
-    """Returns the objects, with those of each chart as it renders them for the client's cluster."""
+    """Returns the objects, with a preview of those of each chart for the client's cluster."""
     if not manifest_reader.is_slow_to_read(source):
         return manifest_reader.read_manifests(source)
     import_packages(("urllib.request",))
@@ -91,15 +91,16 @@ async def read_with_whole_charts(source: Any, client: Client, own: OwnCluster | 
         return merge_definitions(manifest_reader.read_manifests(source))
     import_packages(("urllib.request",))
     items = await compute_in_thread(partial(manifest_reader.read_manifests, source, defers_charts=True))
-    paths: dict[str, str] = {}
     can_connect = find_connection(client, own) is not None
     for index, chart in enumerate(map(manifest_reader.get_whole_chart, items)):
         if chart is not None:
-            # If two charts shared a release, the second would delete the objects of the first.
-            chart.has_release = can_connect and paths.setdefault(chart.release, chart.path) == chart.path
+            chart.has_release = can_connect
             items[index] = items[index]._replace(digest=await compute_in_thread(chart.compute_fingerprint))
     api = await read_served_api(client)
-    await compute_in_thread(partial(manifest_reader.render_charts, items, api, get_logger(USER).warning))
+    warn = get_logger(USER).warning
+    await compute_in_thread(
+        partial(manifest_reader.render_charts, items, api, warn, is_final=not can_connect)
+    )
     return merge_definitions(items)
 
 

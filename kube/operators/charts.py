@@ -1,4 +1,4 @@
-"""Adapts the operator's workload whenever it is written, so that Helm itself can install and upgrade its chart."""
+"""Adapts the operator's workload whenever it is written, so that a test can run ``helm upgrade`` on its chart."""
 
 from collections.abc import Sequence
 from typing import Any

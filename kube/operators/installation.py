@@ -3,21 +3,25 @@
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from copy import deepcopy
-from pathlib import Path
+from itertools import groupby
 from typing import Any, Final, cast
 
 from kube.api.types.core_v1 import Namespace
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.apimachinery.patch.merge import apply_merge_patch
 from kube.cluster.cluster import Cluster
 from kube.cluster.manifest_changes import describe_rejection
 from kube.cluster.manifests import apply_to_new_store, read_manifests
 from kube.operators.deployment import WEBHOOK_KINDS, Json, OperatorDeployment, get_api_group, get_field
 from kube.operators.errors import OperatorError
 from kube.sdk import manifest_reader
+from kube.sdk.chart_changes import find_changes
 from kube.sdk.client import Client
 from kube.sdk.rendering import Chart
 from kube.sdk.sources import ManifestItem
+lazy from kube.cluster.charts.releases import HELM, build_ownership
+lazy from kube.cluster.charts.shared_names import add_to_release
 
 _MONITORING: Final = "monitoring.coreos.com"
 """The manifests of kubebuilder and operator-sdk expect the Prometheus operator."""
@@ -32,7 +36,14 @@ class Installation:
         self.notes: list[str] = []
         """What was done differently from what the manifests say."""
         self.client = client
-        self._items = [each._replace(tree=deepcopy(dict(each.tree))) for each in items]
+        self._items: list[ManifestItem] = []
+        self._charts: dict[Chart, ManifestItem] = {}
+        """For each rendered chart, the item that Helm installs. It also holds the chart's place in ``_items``."""
+        for chart, group in groupby(items, key=lambda each: each.chart):
+            if chart is not None:
+                self._charts[chart] = manifest_reader.defer_chart(Chart(chart.command))
+                self._items.append(self._charts[chart])
+            self._items += (each._replace(tree=deepcopy(dict(each.tree))) for each in group)
         self.custom_resources = {
             (get_field(each, "spec", "group"), get_field(each, "spec", "names", "plural"))
             for each in self.objects
@@ -64,8 +75,11 @@ class Installation:
         return taken
 
     def take_custom_resources(self) -> list[ManifestItem]:
-        """Takes the objects of the installation's own CRDs."""
-        return self.take(lambda each: get_api_group(each) in self._groups)
+        """Takes the objects of the installation's own CRDs, for ``apply_later``."""
+        return self.take(self._is_custom_resource)
+
+    def _is_custom_resource(self, obj: Json) -> bool:
+        return get_api_group(obj) in self._groups
 
     async def _is_served(self, group: str) -> bool:
         """Returns whether the manifests or the cluster have a CRD of this API group."""
@@ -74,8 +88,13 @@ class Installation:
         stored = self.client.resources.list_storage_version_resources()
         return group in self._groups or any(each.group == group for each in stored)
 
-    async def apply(self, wait_for_pod: Callable[[], Any] | None = None) -> None:
-        """Webhook configurations follow after ``wait_for_pod`` has been awaited, because they could block that pod."""
+    async def apply(
+        self, workload: Json | None = None, wait_for_pod: Callable[[], Any] | None = None
+    ) -> None:
+        """The webhooks of the operator in ``workload`` come last, because they could block the other objects.
+
+        Unless a chart has them, they even follow ``wait_for_pod``.
+        """
         if any(get_api_group(each) == _MONITORING for each in self.objects) and not await self._is_served(
             _MONITORING
         ):
@@ -83,56 +102,60 @@ class Installation:
                 {each.type[1] for each in self.take(lambda each: get_api_group(each) == _MONITORING)}
             )
             self.notes.append(f"Not installed, because there is no CRD for them: {', '.join(kinds)}.")
-        unchanged = self._list_unchanged_charts()
-        late = []
-        if wait_for_pod is not None:
-            late = [
-                each for each in self._items if each.chart not in unchanged and each.type[1] in WEBHOOK_KINDS
-            ]
-        if late:  # a chart's last hooks may patch its webhook configurations
-            late += [each for each in self._items if each.chart not in unchanged and each.hooks == ("post",)]
-        first: list[ManifestItem | Path] = []
-        for each in self._items:
-            if each.chart is not None and each.chart in unchanged:
-                if Path(each.chart.path) not in first:
-                    first.append(Path(each.chart.path))
-            elif each not in late:
-                first.append(each)
+        first, late = self._arrange(workload)
         with reporting_errors():
-            await self._create_missing_namespaces()
-            await self.apply_items(first)
+            await self._create_missing_namespaces(self.objects)
+            await self._apply_items(first)
             if wait_for_pod is not None:
                 await wait_for_pod()
-            await self.apply_items(late)
+            await self._apply_items(late)
 
-    def _list_unchanged_charts(self) -> list[Chart]:
-        """Helm installs these. It can't install one whose objects were adapted or taken."""
-        charts = dict.fromkeys(each.chart for each in self._items if each.chart is not None)
-        return [
-            chart
-            for chart in charts
-            if [each.tree for each in self._items if each.chart is chart]
-            == [each.tree for each in chart.objects]
-        ]
+    def _arrange(self, workload: Json | None) -> tuple[list[ManifestItem], list[ManifestItem]]:
+        """Returns the two steps. Helm gets each chart with the changes that were made to its objects."""
+        first = [each for each in self._items if each.chart not in self._charts]
+        late = [each for each in first if workload is not None and each.type[1] in WEBHOOK_KINDS]
+        first = [each for each in first if each not in late]
+        for chart, whole in self._charts.items():
+            items = [each for each in self._items if each.chart is chart]
+            has_webhooks = any(each.type[1] in WEBHOOK_KINDS for each in items)
+            if has_webhooks and any(each.tree is workload for each in items):
+                blocked = [each for each in items if self._is_custom_resource(cast("Json", each.tree))]
+                items = [each for each in items if each not in blocked]
+                first.remove(whole)
+                first += [*map(_add_ownership, blocked), whole]
+            assert whole.chart is not None
+            whole.chart.changes = find_changes(
+                (each.tree for each in chart.objects), (each.tree for each in items)
+            )
+        return first, late
 
-    async def apply_items(self, items: Sequence[ManifestItem | Path]) -> None:
+    async def apply_later(self, items: Sequence[ManifestItem]) -> None:
+        """Applies objects that were taken before ``apply``. Those of a chart join its release."""
+        with reporting_errors():
+            await self._create_missing_namespaces([cast("Json", each.tree) for each in items])
+            for chart, group in groupby(items, key=lambda each: None if each.hooks else each.chart):
+                if chart is None:
+                    await self._apply_items(list(group))
+                else:
+                    owned = list(map(_add_ownership, group))
+                    await self.client.apply(owned, field_manager=HELM)
+                    await add_to_release(self.client, self._charts[chart], [each.tree for each in owned])
+
+    async def _apply_items(self, items: list[ManifestItem]) -> None:
         if not items:
             return
-        with reporting_errors():
-            if self._own is None:
-                await apply_to_new_store(self.client, list(items))
-            else:
-                await self._own._install(list(items))  # noqa: SLF001  # internal API
-            # Kubernetes serves a new kind only a moment later, and an operator that starts sooner may miss it.
-            if problems := await self.client._kinds.wait_for_pending_crds():  # noqa: SLF001  # not public
-                raise OperatorError("; ".join(problems))
+        if self._own is None:
+            await apply_to_new_store(self.client, items)
+        else:
+            await self._own._install(items)  # noqa: SLF001  # internal API
+        # Kubernetes serves a new kind only a moment later, and an operator that starts sooner may miss it.
+        if problems := await self.client._kinds.wait_for_pending_crds():  # noqa: SLF001  # not public
+            raise OperatorError("; ".join(problems))
 
-    async def _create_missing_namespaces(self) -> None:
+    async def _create_missing_namespaces(self, objects: Sequence[Json]) -> None:
         """Many projects create theirs in a separate step of ``make deploy``."""
-        used = (get_field(each, "metadata", "namespace") for each in self.objects)
-        declared = [
-            get_field(each, "metadata", "name") for each in self.objects if each["kind"] == "Namespace"
-        ]
+        used = (get_field(each, "metadata", "namespace") for each in objects)
+        declared = [get_field(each, "metadata", "name") for each in objects if each["kind"] == "Namespace"]
         undeclared = {each for each in used if each and isinstance(each, str) and each not in declared}
         missing = [
             each
@@ -145,6 +168,14 @@ class Installation:
             self.notes.append(
                 f"These namespaces were created, because the manifests use them: {', '.join(missing)}."
             )
+
+
+def _add_ownership(item: ManifestItem) -> ManifestItem:
+    """Helm refuses to upgrade or delete an object that does not name the release."""
+    assert item.chart is not None
+    return item._replace(
+        tree=apply_merge_patch(dict(item.tree), {"metadata": build_ownership(item.chart.release)})
+    )
 
 
 async def wait_for_pod(client: Client, deployed: OperatorDeployment, seconds: float) -> None:

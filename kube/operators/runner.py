@@ -32,7 +32,7 @@ from kube.operators.deployment import (
 )
 from kube.operators.detached import DetachedPod, require_reach
 from kube.operators.errors import OperatorError
-from kube.operators.installation import Installation, wait_for_pod
+from kube.operators.installation import Installation, reporting_errors, wait_for_pod
 from kube.operators.pod import OperatorPod
 from kube.operators.process import POLL_SECONDS, ContainerProcess, OperatorContainer
 from kube.operators.programs import SubprocessProgram
@@ -90,6 +90,7 @@ class OperatorRunner:
         self._first_request = 0
         self._failure = ""
         self._is_wanted = False
+        self._is_detached = False
         self._lock = asyncio.Lock()
         self._tasks = TaskOwner("operator")
 
@@ -119,8 +120,8 @@ class OperatorRunner:
             await self._install_detached(found)
 
     async def _install_with_pod(self, found: WorkloadContainer, cluster: Cluster) -> None:
-        objects, image = self._installation.objects, found.container["image"]
-        if self._installation.is_of_chart(found.workload):
+        objects, workload, image = self._installation.objects, found.workload, found.container["image"]
+        if self._installation.is_of_chart(workload):
             webhook = build_adapting_webhook(objects, found)
             await self._parts.enter_async_context(webhook.running(cluster.client))
             found = deepcopy(found)
@@ -130,7 +131,9 @@ class OperatorRunner:
         pod = OperatorPod(deployed, lambda: cluster, image)
         await cluster.set_program(pod.rule.image, pod.rule)
         self._tasks.start(self._follow_pod(pod, cluster), name="pod")
-        await self._installation.apply(partial(wait_for_pod, cluster.client, deployed, self._seconds))
+        await self._installation.apply(
+            workload, partial(wait_for_pod, cluster.client, deployed, self._seconds)
+        )
 
     async def _install_detached(self, found: WorkloadContainer) -> None:
         installation, target = self._installation, self._target
@@ -142,8 +145,8 @@ class OperatorRunner:
         self._parts.callback(pod.close)
         if webhooks:
             await pod.redirect_webhooks(installation, found, webhooks)
-        await installation.apply(partial(asyncio.sleep, 0))
-        self.deployed = deployed
+        await installation.apply(found.workload)
+        self.deployed, self._is_detached = deployed, True
         self._container = await pod.build_container(deployed, self._seconds)
 
     async def _follow_pod(self, pod: OperatorPod, cluster: Cluster) -> None:
@@ -189,7 +192,7 @@ class OperatorRunner:
         async with self._lock:
             await self._wait_until_serving()
             waiting, self._waiting = self._waiting, []
-            await self._installation.apply_items(waiting)
+            await self._installation.apply_later(waiting)
             if self._target.requests is not None:
                 await self._wait_until_watching()
 
@@ -224,6 +227,19 @@ class OperatorRunner:
         """Raises OperatorError if the operator has ever ended by itself."""
         if failure := self.find_failure():
             raise OperatorError(failure)
+
+    async def check_workload(self) -> None:
+        """Raises OperatorError if the operator's image has got a pod beside the command."""
+        if self._is_detached and (deployed := self.deployed) is not None:
+            with reporting_errors():
+                workload: Any = await self._target.client.get(
+                    deployed.workload, namespace=deployed.namespace, missing_ok=True
+                )
+            if workload is not None and workload.spec.replicas:
+                raise OperatorError(
+                    f"{deployed.workload} was scaled up, for example by helm upgrade, so its image may have run "
+                    "in place of the command. Such a test needs a cluster of its own, with simulated nodes"
+                )
 
     def find_failure(self) -> str:
         if (

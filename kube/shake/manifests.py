@@ -51,7 +51,9 @@ async def apply_setup_manifests(
             deployed = adapt_operator(installation.objects, found, replicas=1)
             if settings.has_real_nodes:
                 found.pod_spec.update(nodeName=OPERATOR_NODE, nodeSelector=None, affinity=None)
-            await installation.apply(partial(wait_for_pod, cluster.client, deployed, settings.timeout))
+            await installation.apply(
+                found.workload, partial(wait_for_pod, cluster.client, deployed, settings.timeout)
+            )
         if settings.setup:
             await cluster.settled(settings.quiet, timeout=settings.timeout)
     notes += installation.notes

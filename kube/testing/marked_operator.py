@@ -80,6 +80,7 @@ async def install_and_start(runner: OperatorRunner, settings: OperatorSettings) 
 async def check(runner: OperatorRunner) -> None:
     await asyncio.sleep(0)  # only a running loop notices an exit
     runner.check()
+    await runner.check_workload()
 
 
 @contextmanager

@@ -215,6 +215,26 @@ async def test_the_last_definition_wins_and_charts_may_share_a_name(chart):
             assert {"guarded", "other"} <= (await list_versions(cluster)).keys()
 
 
+@with_both_helms
+async def test_charts_of_one_name_are_upgraded_separately_in_any_order(chart):
+    other = shutil.copytree(chart, chart.parent / "other" / "shop")
+
+    async def start_with(name, manifests):
+        template = {"apiVersion": "v1", "kind": "ConfigMap", "data": {"revision": "{{ .Release.Revision }}"}}
+        (other / "templates" / "objects.yaml").write_text(json.dumps(template | {"metadata": {"name": name}}))
+        async with Cluster(
+            nodes=0, data_dir=chart.parent / "data", manifests=manifests, listen=("127.0.0.1", 0)
+        ) as cluster:
+            assert "guarded" in await helm(cluster, chart, "get", "manifest", "shop")
+            return await list_versions(cluster), (await cluster.client.get(f"configmap/{name}")).data
+
+    before, _ = await start_with("old", [chart, other])
+    after, data = await start_with("new", [other, chart])
+    assert data == {"revision": "2"}
+    assert "old" not in after
+    assert after["unguarded"] == before["unguarded"]
+
+
 async def install_as_release_0_12(chart):
     """It applied the rendered objects, and recorded their digests."""
     items = read_manifests(chart)

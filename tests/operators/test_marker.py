@@ -18,7 +18,7 @@ from kube.bench.running.operator_process import leave_out_deployed_operator
 from kube.cli.bench import operator as operator_command
 from kube.testing import BlockingClient, KubeServer
 from kube.testing.failures import select_log_lines
-from tests.e2e.harness import find_helm, first_kubectl
+from tests.e2e.harness import find_helm, find_helm_3, first_kubectl
 from tests.platforms import needs
 from tests.real_control_plane import real_control_plane
 from tests.testing.existing_cluster.project import DISPOSABLE, build, read_outcomes, run_pytest
@@ -37,6 +37,13 @@ apiVersion: batch/v1
 kind: Job
 metadata: {name: sites-migrate, namespace: system, annotations: {helm.sh/hook: post-install}}
 spec: {template: {spec: {restartPolicy: Never, containers: [{name: main, image: "example.com/sites"}]}}}
+"""
+GENERATED_KEY = """
+{{- $key := printf "key%s" (randAlpha 8) }}
+{apiVersion: v1, kind: ConfigMap, metadata: {name: key}, data: {key: "{{ $key }}"}}
+"""
+SITE_AS_HOOK = """
+{apiVersion: example.com/v1, kind: Site, metadata: {name: hook, annotations: {helm.sh/hook: post-install}}, spec: {}}
 """
 ANYWHERE = """
         def test_it(kube_server):
@@ -229,10 +236,8 @@ def test_helm_installs_and_upgrades_the_operators_own_chart(project):
     documents = (project / "deploy.yaml").read_text().split("---\n")
     kept = [each for each in documents if "ServiceMonitor" not in each and "name: first" not in each]
     text = "---\n".join([*kept, json.dumps(build("Namespace", "system")) + "\n", HOOK_WITH_OPERATORS_IMAGE])
-    (project / "sites/templates").mkdir(parents=True)
-    (project / "sites/Chart.yaml").write_text("{apiVersion: v2, name: sites, version: 1.0.0}")
     text = text.replace("example.com/sites", "example.com/sites:{{ .Values.tag | default 1 }}")
-    (project / "sites/templates/all.yaml").write_text(text)
+    write_chart(project / "sites", text)
     source = """
         @pytest.mark.kube_cluster(manifests="sites")
         def test_it(kube_server):
@@ -259,28 +264,68 @@ def test_helm_installs_and_upgrades_the_operators_own_chart(project):
             role = kube_server.requests.role()
             assert "pods" in role and "secrets" not in role
     """
-    path = f"{Path(find_helm()).parent}{os.pathsep}{os.environ['PATH']}"
-    output = run_pytest(project, MARKER + source, PATH=path)
+    output = run_pytest(project, MARKER + source, **with_helm())
     assert read_outcomes(output) == {"test_it": "PASSED", "test_role": "PASSED"}, output
 
 
-def test_a_chart_with_an_object_that_needs_its_own_webhook_is_applied_in_steps(project):
-    templates = {
-        "sites": (project / "deploy.yaml").read_text(),
-        "other": json.dumps(build("Secret", "other")),
-    }
-    for name, text in templates.items():
-        (project / name / "templates").mkdir(parents=True)
-        (project / name / "Chart.yaml").write_text(f"{{apiVersion: v2, name: {name}, version: 1.0.0}}")
-        documents = [each for each in text.split("---\n") if "ServiceMonitor" not in each]
-        (project / name / "templates/all.yaml").write_text("---\n".join(documents))
+def write_chart(folder, *documents):
+    (folder / "templates").mkdir(parents=True)
+    (folder / "Chart.yaml").write_text(f"{{apiVersion: v2, name: {folder.name}, version: 1.0.0}}")
+    (folder / "templates/all.yaml").write_text("---\n".join(documents))
+
+
+def with_helm(find=find_helm):
+    return {"PATH": f"{Path(find()).parent}{os.pathsep}{os.environ['PATH']}"}
+
+
+@pytest.mark.parametrize("find", [find_helm, find_helm_3], ids=["4", "3"])
+def test_helm_installs_a_chart_whose_objects_need_the_operators_webhook(project, find):
+    text = (project / "deploy.yaml").read_text().replace("hello from $(NAMESPACE)", "{{ $key }}")
+    write_chart(project / "sites", GENERATED_KEY, text, SITE_AS_HOOK)
+    write_chart(project / "other", json.dumps(build("Site", "other", "example.com/v1", spec={})))
     source = """
-        @pytest.mark.kube_cluster(manifests=["sites", "other"])
-        def test_it(kube_server):
-            assert kube_server.client.get("site/first").spec == {"checked": "yes"}
-            releases = kube_server.client.list("secrets", label_selector="owner=helm")
-            assert [each.metadata.labels["name"] for each in releases] == ["other"]
+        import subprocess
+
+        @pytest.mark.parametrize("_", [
+            pytest.param(nodes, marks=pytest.mark.kube_cluster(manifests=["sites", "other"], nodes=nodes))
+            for nodes in (1, 0)
+        ])
+        def test_it(kube_server, _):
+            client = kube_server.client
+            sites = {each.metadata.name: each.spec for each in client.list("sites")}
+            assert sites == dict.fromkeys(("first", "hook", "other"), {"checked": "yes"})
+            key = client.get("configmap/key").data["key"]
+            assert client.wait_for("configmap/first", lambda _: True).data == {"greeting": key}
+            releases = client.list("secrets", label_selector="owner=helm")
+            assert sorted(each.metadata.labels["name"] for each in releases) == ["other", "sites"]
+            subprocess.run(["helm", "upgrade", "other", "./other"], check=True)
+            subprocess.run(["helm", "uninstall", "other"], check=True)
+            assert client.get("site/other", missing_ok=True) is None
     """
-    path = f"{Path(find_helm()).parent}{os.pathsep}{os.environ['PATH']}"
-    output = run_pytest(project, MARKER + source, PATH=path)
-    assert read_outcomes(output) == {"test_it": "PASSED"}, output
+    output = run_pytest(project, MARKER + source, **with_helm(find))
+    assert list(read_outcomes(output).values()) == ["PASSED"] * 2, output
+
+
+def test_helm_installs_the_operators_chart_on_kubernetes_where_its_image_must_not_run(
+    project, tmp_path_factory
+):
+    write_chart(project / "sites", (project / "deploy.yaml").read_text())
+    source = """
+        @pytest.mark.kube_cluster(manifests="sites")
+        def test_release(kube_server):
+            assert kube_server.client.get("secret/sh.helm.release.v1.sites.v1")
+            assert kube_server.client.get("site/first").spec == {"checked": "yes"}
+
+        @pytest.mark.kube_cluster(manifests="sites")
+        def test_scaling(kube_server):
+            kube_server.client.patch("deployment/sites", {"spec": {"replicas": 2}}, namespace="system")
+    """
+    with (
+        real_control_plane(tmp_path_factory.mktemp("kubernetes")) as path,
+        BlockingClient.from_kubeconfig(path) as client,
+    ):
+        client.patch("namespace/kube-system", DISPOSABLE)
+        output = run_pytest(project, MARKER + source, f"--kube-kubeconfig={path}", **with_helm())
+        assert read_outcomes(output) == {"test_release": "PASSED", "test_scaling": "FAILED"}, output
+        assert "deployment/sites was scaled up" in output
+        assert not client.list("secrets", namespace="default").items

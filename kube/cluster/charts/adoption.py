@@ -4,7 +4,7 @@
 changes no object. It holds the stored values, because Helm computes the next upgrade's patches from it.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final
@@ -69,7 +69,7 @@ def was_installed(obj: Any) -> bool:
 
 
 async def adopt_objects(
-    client: Client, chart: Chart, items: Sequence[ManifestItem], fingerprint: str
+    client: Client, chart: Chart, items: Sequence[ManifestItem], labels: Mapping[str, str]
 ) -> None:
     """Records the stored ones among ``items``. Helm deletes those that a later upgrade does not render."""
     objects = []
@@ -85,7 +85,7 @@ async def adopt_objects(
     described = {"metadata": await _show(chart, "chart"), "values": await _show(chart, "values")}
     now = time_from_unix_seconds(client.clock.now())
     with ignoring_errors(is_already_exists):  # another control plane was quicker
-        await client.create(build_first_revision(chart.release, described, objects, fingerprint, now))
+        await client.create(build_first_revision(chart.release, described, objects, labels, now))
 
 
 def _find_installed_fields(obj: Any) -> Any:

@@ -7,11 +7,13 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from pathlib import Path
 from typing import Final
 
+from kube.base.concurrency.offload import compute_in_thread
 from kube.base.logging import USER, get_logger
 from kube.base.private_files import private_temporary_directory
 from kube.base.process.child import start_process
 from kube.client.kubeconfig import kubeconfig
-from kube.sdk.rendering import Chart, RenderError, build_helm_variables
+from kube.cluster.charts import post_renderer
+from kube.sdk.rendering import Chart, RenderError, build_helm_variables, is_helm_3
 
 Connect = Callable[[], AbstractAsyncContextManager[kubeconfig.Kubeconfig]]
 """Lets another program reach the API server for the duration of a block."""
@@ -43,6 +45,12 @@ async def write_kubeconfig(connect: Connect) -> AsyncIterator[Path]:
 
 async def run_helm(chart: Chart, config: Path, action: str, *flags: str) -> None:
     """Installs or upgrades the chart's release. A cancellation kills Helm. Raises RenderError."""
+    variables = build_helm_variables(config)
+    if chart.changes:
+        is_3 = await compute_in_thread(is_helm_3)
+        more_flags, more_variables = post_renderer.prepare(chart.changes, config.parent, is_helm_3=is_3)
+        flags += tuple(more_flags)
+        variables |= more_variables
     command = (
         "helm",
         action,
@@ -54,7 +62,7 @@ async def run_helm(chart: Chart, config: Path, action: str, *flags: str) -> None
     )
     process = await start_process(
         *command,
-        env=build_helm_variables(config),
+        env=variables,
         stdin=subprocess.DEVNULL,
         stdout=subprocess.DEVNULL,
         stderr=subprocess.PIPE,

@@ -3,7 +3,7 @@
 A chart's output is not a function of its files: it may generate a password. So an unchanged chart is left alone.
 """
 
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -33,8 +33,8 @@ _POLL_SECONDS: Final = 0.25
 class ChartInstallation:
     """The methods raise RenderError or ApiError.
 
-    ``shared`` has the IDs of the chart's objects that the other manifests may have created. Unless the cluster
-    ``runs_pods``, Helm would wait in vain for the hooks, so those are applied here.
+    ``shared`` has the IDs of the chart's objects that the other manifests may have created. The release gets the
+    ``labels``. Unless the cluster ``runs_pods``, Helm would wait in vain for the hooks, so those are applied here.
     """
 
     def __init__(
@@ -43,6 +43,7 @@ class ChartInstallation:
         item: ManifestItem,
         connect: Connect,
         shared: Collection[str],
+        labels: Mapping[str, str],
         *,
         runs_pods: bool,
     ) -> None:
@@ -52,6 +53,7 @@ class ChartInstallation:
         self._fingerprint = item.digest
         self._connect = connect
         self._shared = shared
+        self._labels = labels
         self._runs_pods = runs_pods
         self._overwrite = partial(LenientApplyClient(client).apply, force=True)
 
@@ -131,7 +133,8 @@ class ChartInstallation:
         if not is_unchanged:
             await self._update_crds()
         items = [each for each in await self._render_upgrade(config) if self._belongs_to_release(each)]
-        await adopt_objects(self._client, self._chart, items, self._fingerprint if is_unchanged else "")
+        labels = {**self._labels, FINGERPRINT: self._fingerprint if is_unchanged else ""}
+        await adopt_objects(self._client, self._chart, items, labels)
 
     async def _render_upgrade(self, config: Path) -> list[ManifestItem]:
         return await compute_in_thread(partial(read_upgraded_chart, self._chart, config))
@@ -150,8 +153,9 @@ class ChartInstallation:
         if last is not None:
             await self._update_crds()
             action, objects = "upgrade", await self._render_upgrade(config)
-        flags = [f"--labels={FINGERPRINT}={self._fingerprint}"]
-        skips_hooks = not self._runs_pods and any(map(is_process, objects))
+        labels = {**self._labels, FINGERPRINT: self._fingerprint}
+        flags = [f"--labels={key}={value}" for key, value in labels.items()]
+        skips_hooks = not await self._can_helm_run_hooks(objects)
         if skips_hooks:
             flags.append("--no-hooks")
             # The chart's objects may need these. Afterwards, they get the values that Helm has rendered.
@@ -166,8 +170,18 @@ class ChartInstallation:
         except HookFailedError as error:
             await self._explain_failed_hooks(error, objects)
             raise
+        # Helm does not pass the directory ``crds`` to its post-renderer.
+        if any(self._chart.is_in_crd_directory(each.rendered) for each in self._chart.changes.values()):
+            await self._update_crds()
         if skips_hooks:
             await self._apply_hooks(action)
+
+    async def _can_helm_run_hooks(self, objects: Sequence[ManifestItem]) -> bool:
+        """Helm 3 does not pass hooks to its post-renderer."""
+        if not self._runs_pods and any(map(is_process, objects)):
+            return False
+        has_changed_hooks = any(each.is_of_hook for each in self._chart.changes.values())
+        return not (has_changed_hooks and await compute_in_thread(is_helm_3))
 
     async def _hand_over(self, objects: Sequence[ManifestItem], *, takes_all: bool) -> bool:
         """Helm refuses to overwrite an object that lacks its metadata. Returns whether any of the objects exists."""

@@ -2,17 +2,21 @@
 
 import gzip
 from base64 import b64decode, b64encode
+from collections.abc import Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Secret
+from kube.apimachinery import serializer
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.sdk.client import Client
 
 FINGERPRINT: Final = "kube-actors.dev/chart"
 """A release's label with the fingerprint of the chart that ``manifests`` installed last. Helm passes it on."""
+HELM: Final = "helm"
+"""Helm's field manager, and the value of the label ``owner`` by which it finds its releases."""
 _NAMESPACE: Final = "default"
 
 
@@ -44,15 +48,22 @@ class Revision(NamedTuple):
         metadata = replace(self.secret.metadata, labels={**self.secret.metadata.labels, "status": "failed"})
         return replace(self.secret, metadata=metadata, data=_encode(record))
 
+    def with_objects(self, objects: Iterable[Any]) -> Secret:
+        """Adds objects, which Helm then upgrades and uninstalls with the others."""
+        record = self.decode()
+        record["manifest"] = f"{record.get('manifest', '')}\n{_format_manifest(objects)}"
+        return replace(self.secret, data=_encode(record))
 
-async def list_revisions(client: Client, release: str) -> list[Revision]:
+
+async def list_revisions(client: Client, release: str, owners: Iterable[str] = (HELM,)) -> list[Revision]:
     """Returns the oldest first."""
-    secrets = await client.list(Secret, namespace=_NAMESPACE, label_selector=f"owner=helm,name={release}")
+    selector = f"owner in ({','.join(owners)}),name={release}"
+    secrets = await client.list(Secret, namespace=_NAMESPACE, label_selector=selector)
     return sorted(map(Revision, secrets), key=lambda each: each.number)
 
 
 def build_first_revision(
-    release: str, chart: dict[str, Any], objects: list[Any], fingerprint: str, time: str
+    release: str, chart: dict[str, Any], objects: list[Any], labels: Mapping[str, str], time: str
 ) -> Secret:
     """``chart`` has the keys ``metadata`` and ``values``."""
     info = {
@@ -61,27 +72,28 @@ def build_first_revision(
         "status": "deployed",
         "description": "Adopted the objects of an installation without Helm",
     }
-    manifest = "".join(f"---\n{msgspec.json.encode(each).decode()}\n" for each in objects)
     record = {
         "name": release,
         "namespace": _NAMESPACE,
         "version": 1,
         "info": info,
         "chart": chart,
-        "manifest": manifest,
+        "manifest": _format_manifest(objects),
     }
-    labels = {
-        "name": release,
-        "owner": "helm",
-        "status": "deployed",
-        "version": "1",
-        FINGERPRINT: fingerprint,
-    }
+    own = {"name": release, "owner": HELM, "status": "deployed", "version": "1", **labels}
     return Secret(
-        metadata=ObjectMeta(name=f"sh.helm.release.v1.{release}.v1", namespace=_NAMESPACE, labels=labels),
+        metadata=ObjectMeta(name=name_revision(release, 1), namespace=_NAMESPACE, labels=own),
         type="helm.sh/release.v1",
         data=_encode(record),
     )
+
+
+def name_revision(release: str, number: int) -> str:
+    return f"sh.helm.release.v1.{release}.v{number}"
+
+
+def _format_manifest(objects: Iterable[Any]) -> str:
+    return "".join(f"---\n{serializer.encode(each).decode()}\n" for each in objects)
 
 
 def _encode(record: dict[str, Any]) -> dict[str, bytes]:

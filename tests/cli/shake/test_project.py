@@ -232,6 +232,27 @@ def test_a_request_that_rbac_refuses_is_a_finding(project: Path) -> None:
     assert "Not reached:\n  all faults (the operator has changed nothing" in output
 
 
+@needs.proc
+@pytest.mark.long
+def test_helm_installs_the_operators_chart_with_its_webhook_and_an_object_of_its_kind(
+    project: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PATH", str(Path(find_helm()).parent), prepend=os.pathsep)
+    installation = INSTALLATION.replace("sites/serving", "default/serving").replace(".sites.", ".default.")
+    files = {
+        "Chart.yaml": "{apiVersion: v2, name: sites, version: 1.0.0}",
+        "crds/crd.yaml": CRD.read_text(),
+        "templates/all.yaml": installation.replace("namespace: sites", "namespace: default"),
+        "templates/site.yaml": (project / "config/samples/site.yaml").read_text().replace("blog", "own"),
+    }
+    write(project / "chart", files)
+    test = "helm status chart && kubectl get site own && kubectl apply -f config/samples"
+    flags = ("--setup=chart", f"--test=sh -c '{test}'", "--only=kill:create ConfigMap default/blog")
+    with running(project, ONE_NODE, *flags, f"--program=controller={shlex.join(OPERATOR)}") as process:
+        output, errors = process.communicate()
+    assert process.returncode == 0, output + errors
+
+
 def test_a_helm_chart_is_rendered_with_its_crds(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     helm = find_helm()
     use(helm, "helm", tmp_path, monkeypatch)

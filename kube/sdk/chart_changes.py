@@ -1,0 +1,59 @@
+"""Records how a chart's objects were adapted, and repeats that on another rendering of the chart.
+
+Helm renders a chart again when it installs it, with other generated values. So only the differences carry over.
+"""
+
+from collections.abc import Iterable, Mapping
+from typing import Any, NamedTuple
+
+from kube.api.helpers.simulated_exits import HELM_HOOK
+from kube.sdk.exports import Tree, get_map
+
+
+class Change(NamedTuple):
+    rendered: Tree
+    adapted: Tree | None
+    """None if the object is left out."""
+
+    @property
+    def is_of_hook(self) -> bool:
+        return HELM_HOOK in get_map(self.rendered, "metadata", "annotations")
+
+
+type Changes = Mapping[str, Change]
+
+
+def find_changes(rendered: Iterable[Tree], adapted: Iterable[Tree]) -> Changes:
+    kept = {_build_key(each): each for each in adapted}
+    changes = {_build_key(each): Change(each, kept.get(_build_key(each))) for each in rendered}
+    return {key: each for key, each in changes.items() if each.adapted != each.rendered}
+
+
+def apply_changes(changes: Changes, tree: Tree) -> Tree | None:
+    """Returns None if the object is left out. Applying the same changes twice does no more."""
+    if isinstance(tree.get("items"), list) and str(tree.get("kind")).endswith("List"):
+        return {**tree, "items": list(filter(None, (apply_changes(changes, each) for each in tree["items"])))}
+    if (change := changes.get(_build_key(tree))) is None:
+        return tree
+    changed: Tree | None = _carry_over(change.rendered, change.adapted, tree)
+    return changed
+
+
+def _build_key(tree: Tree) -> str:
+    """A hook may have the name of another object."""
+    metadata = get_map(tree, "metadata")
+    events = get_map(metadata, "annotations").get(HELM_HOOK)
+    return repr((tree.get("kind"), metadata.get("namespace"), metadata.get("name"), events))
+
+
+def _carry_over(before: Any, after: Any, actual: Any) -> Any:
+    if before == after:
+        return actual
+    match before, after, actual:
+        case dict(), dict(), dict():
+            kept = {key: value for key, value in actual.items() if key in after or key not in before}
+            changed = (key for key in after if after[key] != before.get(key))
+            return kept | {key: _carry_over(before.get(key), after[key], actual.get(key)) for key in changed}
+        case list(), list(), list() if len(before) == len(after) == len(actual):
+            return list(map(_carry_over, before, after, actual, strict=True))
+    return after
