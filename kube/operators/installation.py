@@ -137,7 +137,7 @@ class Installation:
                 if chart is None:
                     await self._apply_items(list(group))
                 else:
-                    owned = list(map(_add_ownership, group))
+                    owned: list[Any] = list(map(_add_ownership, group))
                     await self.client.apply(owned, field_manager=HELM)
                     await add_to_release(self.client, self._charts[chart], [each.tree for each in owned])
 
