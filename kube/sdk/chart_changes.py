@@ -10,7 +10,7 @@ from kube.api.helpers.simulated_exits import HELM_HOOK
 from kube.sdk.exports import Tree, get_map
 
 
-class Change(NamedTuple):
+class ObjectChange(NamedTuple):
     rendered: Tree
     adapted: Tree | None
     """None if the object is left out."""
@@ -20,12 +20,12 @@ class Change(NamedTuple):
         return HELM_HOOK in get_map(self.rendered, "metadata", "annotations")
 
 
-type Changes = Mapping[str, Change]
+type Changes = Mapping[str, ObjectChange]
 
 
 def find_changes(rendered: Iterable[Tree], adapted: Iterable[Tree]) -> Changes:
     kept = {_build_key(each): each for each in adapted}
-    changes = {_build_key(each): Change(each, kept.get(_build_key(each))) for each in rendered}
+    changes = {_build_key(each): ObjectChange(each, kept.get(_build_key(each))) for each in rendered}
     return {key: each for key, each in changes.items() if each.adapted != each.rendered}
 
 

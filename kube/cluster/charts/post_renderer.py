@@ -12,7 +12,7 @@ from kube.apimachinery import serializer
 from kube.apimachinery.yaml.writer import write
 from kube.base.process.interpreter import require_python
 from kube.client.documents import parse_manifest_documents
-from kube.sdk.chart_changes import Change, Changes, apply_changes
+from kube.sdk.chart_changes import Changes, ObjectChange, apply_changes
 
 _NAME: Final = "kube-actors"
 _PYTHON: Final = "KUBE_ACTORS_PYTHON"
@@ -50,7 +50,7 @@ def _adapt(changes: Changes, text: str) -> Iterator[str]:
 
 
 def _main() -> None:
-    changes = msgspec.json.decode(Path(sys.argv[1]).read_bytes(), type=dict[str, Change])
+    changes = msgspec.json.decode(Path(sys.argv[1]).read_bytes(), type=dict[str, ObjectChange])
     documents = _adapt(changes, sys.stdin.buffer.read().decode())
     # Helm refuses an empty output.
     sys.stdout.buffer.write("---\n".join(("", *documents, "")).encode())
