@@ -3,24 +3,23 @@
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from copy import deepcopy
-from itertools import groupby
+from itertools import dropwhile, groupby
 from typing import Any, Final, cast
 
 from kube.api.types.core_v1 import Namespace
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apimachinery.patch.merge import apply_merge_patch
 from kube.cluster.cluster import Cluster
 from kube.cluster.manifest_changes import describe_rejection
 from kube.cluster.manifests import apply_to_new_store, read_manifests
 from kube.operators.deployment import WEBHOOK_KINDS, Json, OperatorDeployment, get_api_group, get_field
 from kube.operators.errors import OperatorError
 from kube.sdk import manifest_reader
-from kube.sdk.chart_changes import find_changes
+from kube.sdk.chart_changes import build_key, find_changes
 from kube.sdk.client import Client
 from kube.sdk.rendering import Chart
 from kube.sdk.sources import ManifestItem
-lazy from kube.cluster.charts.releases import HELM, build_ownership
+lazy from kube.cluster.charts.releases import HELM
 lazy from kube.cluster.charts.shared_names import add_to_release
 
 _MONITORING: Final = "monitoring.coreos.com"
@@ -74,9 +73,21 @@ class Installation:
         self._items = [each for each in self._items if not is_chosen(cast("Json", each.tree))]
         return taken
 
-    def take_custom_resources(self) -> list[ManifestItem]:
-        """Takes the objects of the installation's own CRDs, for ``apply_later``."""
-        return self.take(self._is_custom_resource)
+    def take_custom_resources(self, workload: Json) -> list[ManifestItem]:
+        """Takes the objects of the installation's own CRDs, for ``apply_later``.
+
+        If a chart has some, and follows the operator's ``workload``, all of it is taken. Its hooks may need them.
+        """
+        following = dropwhile(lambda each: each.tree is not workload, self._items)
+        wholes = [each.chart for each in following if manifest_reader.get_whole_chart(each)]
+        waiting = []
+        for chart, whole in list(self._charts.items()):
+            trees = [cast("Json", each.tree) for each in chart.objects]
+            has_crds = any(each["kind"] == "CustomResourceDefinition" for each in trees)
+            if whole.chart in wholes and not has_crds and any(map(self._is_custom_resource, trees)):
+                self._items = [each for each in self._items if each.chart is not chart]
+                waiting.append(self._charts.pop(chart).tree)
+        return self.take(lambda each: self._is_custom_resource(each) or any(each is tree for tree in waiting))
 
     def _is_custom_resource(self, obj: Json) -> bool:
         return get_api_group(obj) in self._groups
@@ -102,44 +113,64 @@ class Installation:
                 {each.type[1] for each in self.take(lambda each: get_api_group(each) == _MONITORING)}
             )
             self.notes.append(f"Not installed, because there is no CRD for them: {', '.join(kinds)}.")
-        first, late = self._arrange(workload)
+        own = next((each.chart for each in self._items if each.tree is workload), None)
+        webhooks = [each for each in self._items if workload is not None and each.type[1] in WEBHOOK_KINDS]
+        late = [each for each in webhooks if each.chart is None]
+        first = [each for each in self._items if each.chart not in self._charts and each not in late]
+        restoring = []
+        if own is not None and any(each.chart is own for each in webhooks):
+            first.sort(key=lambda each: each is self._charts[own])
+            restoring = self._ignore_failures_of_webhooks(own)
+        for chart in self._charts:
+            adapted = (each.tree for each in self._items if each.chart is chart)
+            self._get_installed(chart).changes = find_changes((each.tree for each in chart.objects), adapted)
         with reporting_errors():
             await self._create_missing_namespaces(self.objects)
             await self._apply_items(first)
+            for configuration, patch in restoring:
+                await self.client.patch(configuration, patch, type="strategic", field_manager=HELM)
             if wait_for_pod is not None:
                 await wait_for_pod()
             await self._apply_items(late)
 
-    def _arrange(self, workload: Json | None) -> tuple[list[ManifestItem], list[ManifestItem]]:
-        """Returns the two steps. Helm gets each chart with the changes that were made to its objects."""
-        first = [each for each in self._items if each.chart not in self._charts]
-        late = [each for each in first if workload is not None and each.type[1] in WEBHOOK_KINDS]
-        first = [each for each in first if each not in late]
-        for chart, whole in self._charts.items():
-            items = [each for each in self._items if each.chart is chart]
-            has_webhooks = any(each.type[1] in WEBHOOK_KINDS for each in items)
-            if has_webhooks and any(each.tree is workload for each in items):
-                blocked = [each for each in items if self._is_custom_resource(cast("Json", each.tree))]
-                items = [each for each in items if each not in blocked]
-                first.remove(whole)
-                first += [*map(_add_ownership, blocked), whole]
-            assert whole.chart is not None
-            whole.chart.changes = find_changes(
-                (each.tree for each in chart.objects), (each.tree for each in items)
-            )
-        return first, late
+    def _ignore_failures_of_webhooks(self, chart: Chart) -> list[tuple[Json, Json]]:
+        """Lets Helm create the chart's custom resources without the operator. Returns the patches that undo it."""
+        trees = [cast("Json", each.tree) for each in self._items if each.chart is chart]
+        patches = []
+        if any(map(self._is_custom_resource, trees)):
+            for tree in (each for each in trees if each["kind"] in WEBHOOK_KINDS and each.get("webhooks")):
+                policies = [
+                    {"name": each.get("name"), "failurePolicy": each.get("failurePolicy") or "Fail"}
+                    for each in tree["webhooks"]
+                ]
+                patches.append((tree, {"webhooks": policies}))
+                for each in tree["webhooks"]:
+                    each["failurePolicy"] = "Ignore"
+        return patches
+
+    def _get_installed(self, rendered: Chart) -> Chart:
+        chart = self._charts[rendered].chart
+        assert chart is not None
+        return chart
 
     async def apply_later(self, items: Sequence[ManifestItem]) -> None:
-        """Applies objects that were taken before ``apply``. Those of a chart join its release."""
+        """Applies what was taken before ``apply``. The objects of an installed chart join its release."""
         with reporting_errors():
             await self._create_missing_namespaces([cast("Json", each.tree) for each in items])
-            for chart, group in groupby(items, key=lambda each: None if each.hooks else each.chart):
+            for chart, group in groupby(
+                items, key=lambda each: each.chart if each.chart in self._charts else None
+            ):
                 if chart is None:
                     await self._apply_items(list(group))
                 else:
-                    owned: list[Any] = list(map(_add_ownership, group))
-                    await self.client.apply(owned, field_manager=HELM)
-                    await add_to_release(self.client, self._charts[chart], [each.tree for each in owned])
+                    await self._complete_chart(self._get_installed(chart), list(group))
+
+    async def _complete_chart(self, chart: Chart, previews: list[ManifestItem]) -> None:
+        """Helm's rendering has the generated values that the chart's other objects have got."""
+        items = [each._replace(tree=chart.left_out.get(build_key(each.tree), each.tree)) for each in previews]
+        await self._apply_items([each for each in items if "pre" in each.hooks])
+        await add_to_release(self.client, chart, [each for each in items if not each.hooks])
+        await self._apply_items([each for each in items if each.hooks == ("post",)])
 
     async def _apply_items(self, items: list[ManifestItem]) -> None:
         if not items:
@@ -168,14 +199,6 @@ class Installation:
             self.notes.append(
                 f"These namespaces were created, because the manifests use them: {', '.join(missing)}."
             )
-
-
-def _add_ownership(item: ManifestItem) -> ManifestItem:
-    """Helm refuses to upgrade or delete an object that does not name the release."""
-    assert item.chart is not None
-    return item._replace(
-        tree=apply_merge_patch(dict(item.tree), {"metadata": build_ownership(item.chart.release)})
-    )
 
 
 async def wait_for_pod(client: Client, deployed: OperatorDeployment, seconds: float) -> None:

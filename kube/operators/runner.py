@@ -112,7 +112,7 @@ class OperatorRunner:
         self.notes += describe_missing_certificates(installation.objects)
         self.notes += describe_unserved_webhooks(installation.objects, found)
         if list_served_webhooks(installation.objects, found):
-            self._waiting = installation.take_custom_resources()
+            self._waiting = installation.take_custom_resources(found.workload)
         own = self._target.own
         if own is not None and own.nodes and own.config.runtimes() == {"simulated"}:
             await self._install_with_pod(found, own)

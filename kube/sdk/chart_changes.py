@@ -24,22 +24,25 @@ type Changes = Mapping[str, ObjectChange]
 
 
 def find_changes(rendered: Iterable[Tree], adapted: Iterable[Tree]) -> Changes:
-    kept = {_build_key(each): each for each in adapted}
-    changes = {_build_key(each): ObjectChange(each, kept.get(_build_key(each))) for each in rendered}
+    kept = {build_key(each): each for each in adapted}
+    changes = {build_key(each): ObjectChange(each, kept.get(build_key(each))) for each in rendered}
     return {key: each for key, each in changes.items() if each.adapted != each.rendered}
 
 
-def apply_changes(changes: Changes, tree: Tree) -> Tree | None:
-    """Returns None if the object is left out. Applying the same changes twice does no more."""
+def apply_changes(changes: Changes, tree: Tree, left_out: dict[str, Tree]) -> Tree | None:
+    """Returns None if the object is left out, and adds it to ``left_out``. A second call changes nothing more."""
     if isinstance(tree.get("items"), list) and str(tree.get("kind")).endswith("List"):
-        return {**tree, "items": list(filter(None, (apply_changes(changes, each) for each in tree["items"])))}
-    if (change := changes.get(_build_key(tree))) is None:
+        items = (apply_changes(changes, each, left_out) for each in tree["items"])
+        return {**tree, "items": list(filter(None, items))}
+    if (change := changes.get(build_key(tree))) is None:
         return tree
+    if change.adapted is None:
+        left_out[build_key(tree)] = tree
     changed: Tree | None = _carry_over(change.rendered, change.adapted, tree)
     return changed
 
 
-def _build_key(tree: Tree) -> str:
+def build_key(tree: Tree) -> str:
     """A hook may have the name of another object."""
     metadata = get_map(tree, "metadata")
     events = get_map(metadata, "annotations").get(HELM_HOOK)

@@ -43,7 +43,13 @@ GENERATED_KEY = """
 {apiVersion: v1, kind: ConfigMap, metadata: {name: key}, data: {key: "{{ $key }}"}}
 """
 SITE_AS_HOOK = """
-{apiVersion: example.com/v1, kind: Site, metadata: {name: hook, annotations: {helm.sh/hook: post-install}}, spec: {}}
+apiVersion: example.com/v1
+kind: Site
+metadata: {name: hook, annotations: {helm.sh/hook: post-install}}
+spec: {key: "{{ $key }}"}
+"""
+LATER_HOOK = """
+{apiVersion: v1, kind: Secret, metadata: {name: later, annotations: {helm.sh/hook: post-install}}}
 """
 ANYWHERE = """
         def test_it(kube_server):
@@ -281,8 +287,11 @@ def with_helm(find=find_helm):
 @pytest.mark.parametrize("find", [find_helm, find_helm_3], ids=["4", "3"])
 def test_helm_installs_a_chart_whose_objects_need_the_operators_webhook(project, find):
     text = (project / "deploy.yaml").read_text().replace("hello from $(NAMESPACE)", "{{ $key }}")
+    text = text.replace("spec: {}", 'spec: {key: "{{ $key }}"}')
     write_chart(project / "sites", GENERATED_KEY, text, SITE_AS_HOOK)
-    write_chart(project / "other", json.dumps(build("Site", "other", "example.com/v1", spec={})))
+    write_chart(
+        project / "other", json.dumps(build("Site", "other", "example.com/v1", spec={})) + "\n", LATER_HOOK
+    )
     source = """
         import subprocess
 
@@ -292,13 +301,15 @@ def test_helm_installs_a_chart_whose_objects_need_the_operators_webhook(project,
         ])
         def test_it(kube_server, _):
             client = kube_server.client
-            sites = {each.metadata.name: each.spec for each in client.list("sites")}
-            assert sites == dict.fromkeys(("first", "hook", "other"), {"checked": "yes"})
             key = client.get("configmap/key").data["key"]
+            for name in ("first", "hook"):
+                assert client.get("site", name).spec == {"checked": "yes", "key": key}
+            writes = [each.name for each in kube_server.requests if each.changed]
+            assert writes.index("other") < writes.index("later")
             assert client.wait_for("configmap/first", lambda _: True).data == {"greeting": key}
             releases = client.list("secrets", label_selector="owner=helm")
             assert sorted(each.metadata.labels["name"] for each in releases) == ["other", "sites"]
-            subprocess.run(["helm", "upgrade", "other", "./other"], check=True)
+            assert b"first" in subprocess.check_output(["helm", "get", "manifest", "sites"])
             subprocess.run(["helm", "uninstall", "other"], check=True)
             assert client.get("site/other", missing_ok=True) is None
     """

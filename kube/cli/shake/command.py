@@ -221,6 +221,8 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
             validate_fault_pattern(replay)
         if flags["test"] is None:
             project.fill_flags_from_project_layout(flags)
+        if flags["setup"] and not (flags["image"] or programs or flags["programs_file"]):
+            project.replace_operator_with_webhooks(flags)
         cluster = {name: flags.pop(name) for name in _CLUSTER_FLAGS}
         cluster["programs"] = load_image_rules(programs, flags.pop("programs_file"))
         ClusterConfig(**cluster)  # raises ValueError for flags that don't go together

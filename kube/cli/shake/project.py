@@ -2,13 +2,15 @@
 
 import re
 import shlex
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
 import click
 
 from kube.cli.flags.options import is_flag_set
-from kube.operators.deployment import find_operator
+from kube.operators.deployment import find_operator, list_served_webhooks
+from kube.operators.errors import OperatorError
 from kube.shake import manifests
 
 _DEPLOY_RECIPE: Final = re.compile(r"^deploy:.*\n((?:\t.*\n?)*)", re.MULTILINE)
@@ -27,6 +29,15 @@ def find_deployed_directory(project: Path) -> Path:
         case [str(name)] if (project / name).is_dir():
             return project / name
     return project / "config/default"
+
+
+def replace_operator_with_webhooks(flags: dict[str, Any]) -> None:
+    """Only in place of its Deployment can the command serve the setup's webhooks. Raises ShakeSetupError."""
+    objects = manifests.read_manifests(list(flags["setup"]))
+    with suppress(OperatorError):  # several containers may be the operator
+        if (found := find_operator(objects, None, "")) and list_served_webhooks(objects, found):
+            flags["image"] = found.container["image"]
+            click.echo(f"The command runs in place of {found}, which serves webhooks.", err=True)
 
 
 def fill_flags_from_project_layout(flags: dict[str, Any]) -> None:

@@ -81,3 +81,5 @@ async def run_helm(chart: Chart, config: Path, action: str, *flags: str) -> None
     if code:
         kind = HookFailedError if _FAILED_HOOK.search(errors) else HelmError
         raise kind(f"helm {action} {chart.path}: {'\n'.join(lines).strip()}")
+    if chart.changes:
+        chart.left_out |= post_renderer.read_left_out(config.parent)

@@ -4,7 +4,7 @@ import re
 import sys
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
@@ -15,13 +15,16 @@ from kube.client.documents import parse_manifest_documents
 from kube.sdk.chart_changes import Changes, ObjectChange, apply_changes
 
 _NAME: Final = "kube-actors"
+_CHANGES: Final = "changes.json"
+_LEFT_OUT: Final = "left-out.jsonl"
 _PYTHON: Final = "KUBE_ACTORS_PYTHON"
 
 
 def prepare(changes: Changes, folder: Path, *, is_helm_3: bool) -> tuple[list[str], dict[str, str]]:
     """Writes files into the folder, and returns Helm's flags and environment variables. Raises OSError."""
-    (folder / "changes.json").write_bytes(serializer.encode(changes))
-    flags = [f"--post-renderer-args={each}" for each in ("-P", "-m", __name__, folder / "changes.json")]
+    (folder / _CHANGES).write_bytes(serializer.encode(changes))
+    (folder / _LEFT_OUT).write_bytes(b"")
+    flags = [f"--post-renderer-args={each}" for each in ("-P", "-m", __name__, folder)]
     if is_helm_3:
         return [f"--post-renderer={require_python()}", *flags], {}
     # Helm 4 runs only plugins. It splits their command at spaces before it expands variables.
@@ -38,11 +41,17 @@ def prepare(changes: Changes, folder: Path, *, is_helm_3: bool) -> tuple[list[st
     return [f"--post-renderer={_NAME}", *flags], {"HELM_PLUGINS": str(folder), _PYTHON: require_python()}
 
 
-def _adapt(changes: Changes, text: str) -> Iterator[str]:
+def read_left_out(folder: Path) -> dict[str, Any]:
+    """Helm may run the program several times."""
+    parts = msgspec.json.Decoder().decode_lines((folder / _LEFT_OUT).read_bytes())
+    return {key: tree for part in parts for key, tree in part.items()}
+
+
+def _adapt(changes: Changes, text: str, left_out: dict[str, Any]) -> Iterator[str]:
     """Yields the documents. An unchanged one keeps its text."""
     for part in re.split(r"(?m)^---(?=\s)", text):
         trees = [msgspec.json.decode(each.json) for each in parse_manifest_documents(part, [])]
-        adapted = [apply_changes(changes, each) for each in trees]
+        adapted = [apply_changes(changes, each, left_out) for each in trees]
         if adapted == trees:
             yield part
         else:
@@ -50,8 +59,11 @@ def _adapt(changes: Changes, text: str) -> Iterator[str]:
 
 
 def _main() -> None:
-    changes = msgspec.json.decode(Path(sys.argv[1]).read_bytes(), type=dict[str, ObjectChange])
-    documents = _adapt(changes, sys.stdin.buffer.read().decode())
+    folder, left_out = Path(sys.argv[1]), dict[str, Any]()
+    changes = msgspec.json.decode((folder / _CHANGES).read_bytes(), type=dict[str, ObjectChange])
+    documents = list(_adapt(changes, sys.stdin.buffer.read().decode(), left_out))
+    with (folder / _LEFT_OUT).open("ab") as file:
+        file.write(serializer.encode(left_out) + b"\n")
     # Helm refuses an empty output.
     sys.stdout.buffer.write("---\n".join(("", *documents, "")).encode())
 

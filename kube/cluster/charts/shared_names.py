@@ -13,9 +13,12 @@ from msgspec.structs import replace
 
 from kube.apimachinery.errors import ignoring_errors, is_already_exists
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.apimachinery.patch.merge import apply_merge_patch
 from kube.base.concurrency.offload import compute_in_thread
-from kube.cluster.charts.releases import HELM, Revision, list_revisions, name_revision
+from kube.base.logging import USER, get_logger
+from kube.cluster.charts.releases import HELM, Revision, build_ownership, list_revisions, name_revision
 from kube.sdk.client import Client
+from kube.sdk.rendering import Chart
 from kube.sdk.sources import ManifestItem
 
 _SLOT: Final = "kube-actors.dev/slot"
@@ -36,20 +39,27 @@ async def using_own_release(
     if not slot:
         yield {}
         return
+    get_logger(USER).warning(
+        f"Several charts have the release name {release}, and your own Helm sees only the first. "
+        "To upgrade or uninstall another one, give its directory another name."
+    )
     try:
         yield {_SLOT: str(slot)}
     finally:
         await _show_slot(client, release, await list_revisions(client, release, (HELM, _HIDDEN)), 0)
 
 
-async def add_to_release(client: Client, item: ManifestItem, objects: Iterable[Any]) -> None:
-    """``item`` stands for a whole chart. Does nothing if that has no release."""
-    chart = item.chart
-    assert chart is not None
+async def add_to_release(client: Client, chart: Chart, items: Iterable[ManifestItem]) -> None:
+    """Creates objects as Helm would have, so that it upgrades and uninstalls them. Raises ApiError."""
+    ownership = {"metadata": build_ownership(chart.release)}
+    owned: list[Any] = [each._replace(tree=apply_merge_patch(dict(each.tree), ownership)) for each in items]
+    if not owned:
+        return
+    await client.apply(owned, field_manager=HELM)
     fingerprint = await compute_in_thread(chart.compute_fingerprint)
     revisions = await list_revisions(client, chart.release, (HELM, _HIDDEN))
     if own := [each for each in revisions if each.fingerprint == fingerprint]:
-        await client.update(own[-1].with_objects(objects))
+        await client.update(own[-1].with_objects(each.tree for each in owned))
 
 
 def _get_slot(revision: Revision) -> int:

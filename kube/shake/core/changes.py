@@ -1,6 +1,7 @@
 """Generates changes to a custom resource from its CRD schema, as Acto does (Gu et al., SOSP 2023)."""
 
 import re
+from base64 import b64decode, b64encode
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
@@ -21,6 +22,7 @@ _IMMUTABLE_DESCRIPTION: Final = re.compile(
 _NUMBER_WITH_UNIT_PATTERN: Final = re.compile(r"([0-9]+)((?:[a-zA-Z]{1,2}|%)?)")
 _SIZE_FIELD_NAME_PATTERN: Final = re.compile(r"replicas|size|count|instances|members", re.IGNORECASE)
 _STORAGE_CLASS: Final = re.compile(r"\w*[sS]torageClass(?:Name)?=[a-z0-9](?:[-.a-z0-9]*[a-z0-9])?")
+_BASE64: Final = re.compile(r"(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?")
 _MAX_DEPTH: Final = 8
 
 FieldPath = tuple[str | int, ...]
@@ -149,7 +151,9 @@ def _iter_field_changes(value: Any, schema: Json, steps: FieldPath) -> Iterator[
             (steps, each, False) for each in _generate_alternative_values(value, schema, str(steps[-1]))
         )
         return
-    for step, inner, is_optional in _iter_child_fields(value, schema):
+    is_encoded = _is_like_secret_data(value, steps)
+    for step, declared, is_optional in _iter_child_fields(value, schema):
+        inner = {**declared, "format": "byte"} if is_encoded else declared
         place, present, is_fixed = (*steps, step), _get_at_path(value, (step,)), _is_immutable(inner)
         if present is not None:
             yield from (
@@ -163,6 +167,13 @@ def _iter_field_changes(value: Any, schema: Json, steps: FieldPath) -> Iterator[
             else _generate_non_default_value(inner, str(step))
         ) is not None:
             yield place, added, is_fixed
+
+
+def _is_like_secret_data(value: Json | list[Any], steps: FieldPath) -> bool:
+    """The schema of such a map seldom says that its values are base64."""
+    if not isinstance(value, dict) or not value or steps[-1:] not in (("data",), ("binaryData",)):
+        return False
+    return all(isinstance(each, str) and _BASE64.fullmatch(each) for each in value.values())
 
 
 def _iter_child_fields(value: Json | list[Any], schema: Json) -> Iterator[tuple[str | int, Json, bool]]:
@@ -199,6 +210,8 @@ def _generate_alternative_values(value: Any, schema: Json, name: str) -> list[An
         near = (value + schema.get("multipleOf", 1), value - schema.get("multipleOf", 1))
         lowest = schema.get("minimum", min(value, 0))
         return [each for each in near if lowest <= each <= schema.get("maximum", each)]
+    if schema.get("format") == "byte" and _BASE64.fullmatch(value):
+        return [b64encode(b64decode(value) + _PLACEHOLDER.encode()).decode()]
     if amount := _NUMBER_WITH_UNIT_PATTERN.fullmatch(value):  # a quantity, a duration or a percentage
         number = int(amount[1])
         return [f"{each}{amount[2]}" for each in (2 * number or 1, number // 2) if each]
@@ -232,6 +245,8 @@ def _generate_non_default_value(schema: Json, name: str, depth: int = _MAX_DEPTH
         return members[-1]
     if schema.get("x-kubernetes-int-or-string"):
         return "1Gi" if name in ("memory", "storage") else 1
+    if schema.get("format") == "byte":
+        return b64encode(_PLACEHOLDER.encode()).decode()
     if kind in ("integer", "number"):
         return min(max(2, schema.get("minimum", 2)), schema.get("maximum", 2**31))
     if kind not in ("array", "object") or not depth:

@@ -246,9 +246,10 @@ def test_helm_installs_the_operators_chart_with_its_webhook_and_an_object_of_its
         "templates/site.yaml": (project / "config/samples/site.yaml").read_text().replace("blog", "own"),
     }
     write(project / "chart", files)
-    test = "helm status chart && kubectl get site own && kubectl apply -f config/samples"
+    policy = "kubectl get validatingwebhookconfiguration sites -o yaml | grep Fail"
+    test = f"helm status chart && kubectl get site own && {policy} && kubectl apply -f config/samples"
     flags = ("--setup=chart", f"--test=sh -c '{test}'", "--only=kill:create ConfigMap default/blog")
-    with running(project, ONE_NODE, *flags, f"--program=controller={shlex.join(OPERATOR)}") as process:
+    with running(project, ONE_NODE, *flags, "--", *OPERATOR) as process:
         output, errors = process.communicate()
     assert process.returncode == 0, output + errors
 

@@ -77,3 +77,14 @@ def test_a_field_is_changed_as_its_schema_allows(
 )
 def test_immutable_fields_are_recognized(declared: dict[str, Any], is_immutable: bool) -> None:
     assert [each.is_immutable for each in changes(STRING | declared, "x")] == [is_immutable]
+
+
+@pytest.mark.parametrize(
+    ("name", "values"),
+    [("data", STRING), ("keys", {"type": "string", "format": "byte"})],
+    ids=["name", "format"],
+)
+def test_base64_stays_base64(name: str, values: dict[str, Any]) -> None:
+    schema = {"properties": {name: {"additionalProperties": values}}, "required": [name]}
+    patches = [each.patch["spec"]["a"][name] for each in changes(schema, {name: {"k": "Yg=="}})]
+    assert patches == [{"k": "YnNoYWtl"}, {"k": None}, {"shake": "c2hha2U="}]
