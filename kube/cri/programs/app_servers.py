@@ -25,6 +25,8 @@ _SERVERS: Final = (
 _LAUNCHER_PATTERN: Final = re.compile(r"exec|uv|poetry|pipenv|run|python[\d.]*|-[mu]")
 _SHELL_OPERATOR_PATTERN: Final = re.compile(r"[;&|<>`(\n]")
 _PORT_PATTERN: Final = re.compile(r" (?:(?:--port|-p)[ =]|(?:--bind|-b|--listen|--http)[ =]\S*:)(\d+) ")
+_ADDRESS_PATTERN: Final = re.compile(r" (?:--host|--bind|-b|--listen|--http)[ =](\S+)")
+_LOOPBACK_PATTERN: Final = re.compile(r"(127\.0\.0\.1|localhost|::1|\[::1\])(:\S+)?")
 
 
 def serves_app(words: Sequence[str], app: str) -> bool:
@@ -35,14 +37,22 @@ def serves_app(words: Sequence[str], app: str) -> bool:
     return bool(command) and all(each == app for each in command if APP_PATTERN.fullmatch(each))
 
 
+def listens_on_loopback(words: Sequence[str]) -> bool:
+    """Returns whether the command names its server's addresses, and all are local. A server's default does not count."""
+    addresses = _ADDRESS_PATTERN.findall(" ".join(_find_server_command(words)))
+    return bool(addresses) and all(map(_LOOPBACK_PATTERN.fullmatch, addresses))
+
+
 def select_app_arguments(container: ContainerConfig) -> tuple[str, ...]:
-    """Returns the container's ``args``, after the port on which its own server would listen."""
+    """Returns the container's ``args``, after the address on which its own server would listen."""
     if not container.command:
         return container.args
     command = _find_server_command((*container.command, *container.args))
     if not command and (call := _find_module_call((*container.command, *container.args))):
         return call[1:]
     arguments = tuple(each for each in container.args if not (command and APP_PATTERN.fullmatch(each)))
+    if listens_on_loopback(command):
+        arguments = "--host", "127.0.0.1", *arguments
     if found := _PORT_PATTERN.search(f"{' '.join(command)} "):
         return "--port", found[1], *arguments
     return arguments

@@ -30,6 +30,10 @@ def suggest_rule_fields(
         yield "Its home directory is empty. To give it yours, set inheritEnvironment: [HOME] in its rule."
     if "read-only file system" in last_line.lower() and set(rule.mounts) - set(rule.writable_mounts):
         yield "A rule's mounts are read-only. To write through one, list its path in writableMounts."
+    if re.search(
+        r"No usable temporary directory|write a readonly database", last_line
+    ):  # these hide the cause
+        yield "Under readOnlyRootFilesystem, it can write only to volumes. Mount one there, such as an emptyDir."
     is_refused = is_isolated and re.search(r"(?i)refused|failed to connect", log)
     if is_refused and re.search(r"localhost|127\.0\.0\.1", log) and not rule.localhost_ports:
         yield "To let it reach a server at your machine's localhost, list the port in its rule's localhostPorts."

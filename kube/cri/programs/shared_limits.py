@@ -24,6 +24,7 @@ from kube.cri.programs.outside_files import OutsideFiles
 from kube.cri.programs.root_files import RootFiles
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
 from kube.cri.programs.volume_limits import MOUNT_REMEDY, VolumeLimits
+lazy from kube.cri.simulated.exec_commands import parse_command
 
 _CHANGED_PATHS: Final = frozendict(
     dict.fromkeys(("os.chmod", "os.mkdir", "os.remove", "os.rmdir", "os.truncate", "shutil.rmtree"), (0,))
@@ -50,6 +51,7 @@ _PASSING_MODULES: Final = (__name__, "kube.sdk.programs.host_clusters", "kube.si
 _EXEMPT_PACKAGES: Final = ("kube", "kubernetes", "kubernetes_asyncio", "kr8s", "lightkube")
 """These clients copy a kubeconfig's certificates to temporary files. In a container, they would use no kubeconfig."""
 _PROCESS_HANDLES: Final = ("subprocess", "multiprocessing", "asyncio", "psutil")
+_READ_ONLY_MOUNT: Final = "Read-only file system, because the volume is mounted read-only. Write to another one, such as an emptyDir"
 OWN_PROCESS_REMEDY: Final = (
     "To exit, raise SystemExit. To get a process of its own, it needs a module:name rule on real time"
 )
@@ -74,7 +76,7 @@ class SharedProcessLimits:
         self._outside_files = files
         self._is_function = is_function
         self.ids = pod.find_ids(container)
-        self._volumes = VolumeLimits(container.mounts)
+        self._volumes = VolumeLimits(container.mounts, _list_probed_files(pod, container))
         self._scratch = self._volumes.list_scratch_directories()
         self._has_reported_scratch = False
         paths = [each.host_path for each in container.mounts]
@@ -130,7 +132,7 @@ class SharedProcessLimits:
         if str(Path(path).parent) in self._scratch and not self._has_reported_scratch:
             self._has_reported_scratch = True
             self._root.report_missed_volume(
-                f"{path} is a file of your machine, so probes don't find it in the pod's volume. {MOUNT_REMEDY}"
+                f"{path} is a file of your machine, and not of the pod's volume. {MOUNT_REMEDY}"
             )
 
     def _is_of_host(self, path: Path) -> bool:
@@ -153,7 +155,7 @@ class SharedProcessLimits:
                 self._volumes.refuse_if_covered(path)
                 self._volumes.refuse_mount_path(path, is_change=bool(is_change))
                 if is_change and self._volumes.is_read_only(path):
-                    raise OSError(errno.EROFS, os.strerror(errno.EROFS), given)
+                    raise OSError(errno.EROFS, _READ_ONLY_MOUNT, given)
 
     def is_database_locked(self, database: Any) -> bool:
         path = find_database_file(database)
@@ -201,6 +203,21 @@ class SharedProcessLimits:
             is_visible = True
         if not (is_own or is_visible):
             raise ProcessLookupError(errno.ESRCH, "No such process in this container")
+
+
+def _list_probed_files(pod: ProgramPod, container: ContainerConfig) -> list[str]:
+    """Returns the mounted files that the container's emulated probes look for."""
+    if pod.spec is None:
+        return []
+    paths = [each.container_path for each in container.mounts]
+    probes = [
+        probe
+        for each in (*pod.spec.spec.init_containers, *pod.spec.spec.containers)
+        if each.name == container.name
+        for probe in (each.startup_probe, each.readiness_probe, each.liveness_probe)
+    ]
+    parsed = (parse_command(each.exec.command, paths) for each in probes if each and each.exec)
+    return [each for each in parsed if isinstance(each, str)]
 
 
 def _list_calling_packages() -> list[str]:

@@ -17,10 +17,11 @@ _SCRATCH_PATHS: Final = ("/tmp", "/var/tmp", "/dev/shm")  # noqa: S108  # paths 
 
 
 class VolumeLimits:
-    """The methods take absolute paths of the host."""
+    """The methods take absolute paths of the host. ``probed`` are the files that the container's probes look for."""
 
-    def __init__(self, mounts: Sequence[Mount]) -> None:
+    def __init__(self, mounts: Sequence[Mount], probed: Sequence[str]) -> None:
         self._mounts = mounts
+        self._probed = probed
 
     def is_read_only(self, path: str) -> bool:
         return is_in_any(path, self._read_only) and not is_in_any(path, self._writable)
@@ -41,13 +42,25 @@ class VolumeLimits:
 
     def refuse_mount_path(self, path: str, *, is_change: bool) -> None:
         """Raises OSError for a path as the container would see it, which here leads to the host's files."""
-        if not is_in_any(path, self._mount_paths) or is_in_any(path, (*self._read_only, *self._writable)):
+        if is_in_any(path, (*self._read_only, *self._writable)):
             return
         reason = f"the volume is not mounted there. {MOUNT_REMEDY}"
+        if self._needs_scratch_volume(path):
+            raise PermissionError(errno.EACCES, reason, path)
+        if not is_in_any(path, self._mount_paths):
+            return
         if is_change:
             raise PermissionError(errno.EACCES, reason, path)
         if not os.path.lexists(path):
             raise FileNotFoundError(errno.ENOENT, reason, path)
+
+    def _needs_scratch_volume(self, path: str) -> bool:
+        """The host's directory can't stand in for a file that the volume has, or that a probe looks for there."""
+        for mount in self._mounts:
+            if mount.container_path in _SCRATCH_PATHS and path.startswith(f"{mount.container_path}/"):
+                in_volume = mount.host_path + path.removeprefix(mount.container_path)
+                return path in self._probed or os.path.isfile(in_volume)  # noqa: PTH113  # Path is too slow for each open
+        return False
 
     @cached_property
     def _mount_paths(self) -> list[str]:

@@ -15,7 +15,7 @@ from kube.api.types.core_v1 import (
     Probe,
     SecurityContext,
 )
-from kube.cri.programs.app_servers import serves_app
+from kube.cri.programs.app_servers import listens_on_loopback, serves_app
 from kube.cri.programs.code_variables import loads_code
 from kube.cri.programs.rule_mounts import is_within
 from kube.cri.programs.rules import IgnorableField, ImageRule
@@ -46,6 +46,9 @@ def explain_refusal(
     gaps: list[_Gap] = []
     if not runs_commands and _is_command_displaced(spec, container, rule):
         gaps.append(("command", f"the rule's program would run in place of the pod's command. {remedy}"))
+    if not (is_virtual or is_on_real_node) and _is_unreachable_app(spec, container, rule):
+        reason = "on Kubernetes, no other pod or probe could reach a server on 127.0.0.1"
+        gaps.append(("command", f"{reason}. Let the pod's command listen on 0.0.0.0"))
     paths = [mount_path(each) for each in container.volume_mounts]
     folder = container.working_dir.rstrip("/")
     is_in_volume = any(f"{folder}/".startswith(f"{each}/") for each in paths)
@@ -151,6 +154,12 @@ def _is_command_displaced(spec: PodSpec, container: Container, rule: ImageRule) 
     # The rule may stand for the image's executable, as `python worker.py` does for /bin/worker.
     is_named = PurePath(of_pod[0]).stem in (PurePath(each).stem for each in of_rule)
     return not is_named or (len(of_rule) > 1 and bool(INTERPRETER_PATTERN.fullmatch(of_pod[0])))
+
+
+def _is_unreachable_app(spec: PodSpec, container: Container, rule: ImageRule) -> bool:
+    """Simulated nodes reach every server on loopback. Another container of the pod may be this one's proxy."""
+    has_sidecar = len(spec.containers) > 1 or any(each.restart_policy for each in spec.init_containers)
+    return bool(rule.app) and not has_sidecar and listens_on_loopback((*container.command, *container.args))
 
 
 def _list_handlers(container: Container) -> dict[IgnorableField, Probe | LifecycleHandler]:

@@ -145,5 +145,9 @@ async def _serve_application(app: object, pod: PodProgram) -> int:
         )
     if pod.host != LOOPBACK and options.host != "0.0.0.0":  # simulated nodes reach pods only at that address
         pod.host = options.host
+    elif options.host in (LOOPBACK, "localhost"):
+        pod.logger.warning(
+            "on a simulated node, other pods reach this server in spite of --host %s", options.host
+        )
     await pod.serve(app, options.port, threads=options.threads)
     return 0

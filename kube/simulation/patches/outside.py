@@ -50,7 +50,7 @@ def run_event_loop(real: Any, /, *arguments: Any, **options: Any) -> Any:
         for coroutine in filter(inspect.iscoroutine, arguments):
             coroutine.close()
         remedy = (
-            "name the ASGI application or the coroutine function in the image's rule, "
+            "let the image's rule name the ASGI application, or the coroutine that asyncio.run gets, as in worker:run(), "
             "use asyncio.run_coroutine_threadsafe in a thread"
         )
         refuse("a second event loop", remedy)()

@@ -304,6 +304,15 @@ read-only-root:
   args: [create locked, write /journal/a text]
   securityContext: {readOnlyRootFilesystem: true}
   sees: [OSError]
+volume-at-tmp:
+  about: A file of a volume at `/tmp`, or one that a probe looks for there, without `pod.path`
+  args: [write /tmp/kube-given text, open /tmp/kube-given, create /tmp/kube-probed, read /tmp/kube-probed]
+  volumeMounts: [{name: v, mountPath: /tmp}]
+  readinessProbe: {exec: {command: [cat, /tmp/kube-probed]}}
+  needsLinux: true
+  sees: [text, text]
+  coroutine: &tmp {sees: [PermissionError, PermissionError, FileNotFoundError], refused: use `pod.path`}
+  virtual: *tmp
 nested-mount:
   about: A volume within another
   args: [read /journal/inner/a, ls /journal]

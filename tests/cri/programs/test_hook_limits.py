@@ -73,7 +73,7 @@ async def test_a_read_only_root_protects_the_users_files_and_databases(tmp_path)
             "open(os.devnull, 'w').write('a')",
             "open('/kube-test-kept/a', 'w').write('a')",
             securityContext={"readOnlyRootFilesystem": True},
-        ) == ["OSError False", "OSError False", "OperationalError False", "(1,)", "1", "1"]
+        ) == ["OSError True", "OSError True", "OperationalError False", "(1,)", "1", "1"]
 
 
 async def test_a_process_signals_its_own_daemon_but_no_process_of_the_user(tmp_path):

@@ -4,7 +4,9 @@ import sys
 
 import pytest
 
-from kube import Cluster
+from kube import Cluster, ImageRule
+from kube.cri.interface import ContainerConfig
+from kube.cri.programs.rule_advice import suggest_rule_fields
 from tests.cri.programs.workloads import build_pod
 from tests.store.waiting import until
 
@@ -39,6 +41,15 @@ def fail(monkeypatch, caplog):
 async def test_the_failure_of_a_process_names_the_missing_field(fail, code, fields, caplog):
     assert await fail(code, "simulated") == fields
     assert caplog.text.count("inheritEnvironment") == len(fields)
+
+
+@pytest.mark.parametrize(
+    "line", ["FileNotFoundError: No usable temporary directory found", "attempt to write a readonly database"]
+)
+def test_an_error_that_hides_a_read_only_root_gets_the_remedy(line):
+    rule, container = ImageRule(image="web", app="a:b"), ContainerConfig("main", "web", "")
+    (advice,) = suggest_rule_fields(rule, container, line, is_isolated=False)
+    assert "readOnlyRootFilesystem" in advice
 
 
 @pytest.mark.parametrize(

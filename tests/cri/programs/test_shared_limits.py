@@ -87,7 +87,7 @@ async def test_a_read_only_root_leaves_a_volume_at_tmp_and_the_hosts_log_writabl
     with closing(logging.FileHandler(tmp_path / "log", delay=True)) as handler:
         logger.addHandler(handler)
         async with Cluster(programs=steps.rules) as cluster:
-            assert await steps.run(cluster, write, **locked) == "Read-only file system"
+            assert "has readOnlyRootFilesystem" in await steps.run(cluster, write, **locked)
             mounts = [{"name": "v", "mountPath": "/tmp"}]
             assert await steps.run(cluster, write, volume, volumeMounts=mounts, **locked) == "done"
     assert (tmp_path / "log").read_text() == "written\n" * 2

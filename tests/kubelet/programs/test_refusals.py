@@ -102,6 +102,28 @@ def test_an_app_gets_the_port_of_the_command_that_it_stands_for(command):
     assert select_app_arguments(container) == ("--port", "81", "-v")
 
 
+@pytest.mark.parametrize(
+    ("command", "is_local"),
+    [
+        ("uvicorn a:b", False),
+        ("uvicorn a:b --host 0.0.0.0", False),
+        ("gunicorn -b 127.0.0.1:81 -b :82 a:b", False),
+        ("python -m a --host localhost", False),
+        ("uvicorn a:b --host 127.0.0.1", True),
+        ("sh -c 'gunicorn --bind=localhost:$PORT a:b'", True),
+    ],
+)
+def test_an_app_on_loopback_stays_there_or_is_refused_unless_it_may_have_a_proxy(command, is_local):
+    fields = {"command": shlex.split(command)}
+    assert ("listen on 0.0.0.0" in explain("app", fields)) == is_local
+    assert not explain("app", fields, is_virtual=True)
+    assert not explain("app", fields, allows_exec=bool)
+    proxy = {"name": "proxy", "image": "nginx", "restartPolicy": "Always"}
+    assert not explain("app", fields | {"spec": {"initContainers": [proxy]}})
+    container = ContainerConfig("main", "web", "", command=tuple(fields["command"]))
+    assert ("127.0.0.1" in select_app_arguments(container)) == is_local
+
+
 def test_a_host_image_runs_no_command_on_virtual_time():
     assert "ignore: [livenessProbe]" in explain("image", {"livenessProbe": UNKNOWN}, is_virtual=True)
 

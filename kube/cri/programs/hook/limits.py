@@ -20,6 +20,10 @@ if TYPE_CHECKING:
 
 WRITE_FLAGS = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
 _MAX_REMEMBERED_WRITES = 1024
+_READ_ONLY_ROOT = (
+    "Read-only file system, because the container has readOnlyRootFilesystem. "
+    "Write to a volume, such as an emptyDir, or to one of the rule's writableMounts"
+)
 
 
 def apply_limits(node: NodeClient, start_time: float, imports: ImportWatcher) -> None:
@@ -157,7 +161,7 @@ class FileLimits:
 
     def _require_writable(self, given: Any, path: str) -> None:
         if self._is_read_only and not path.startswith(self._writable):
-            raise OSError(errno.EROFS, os.strerror(errno.EROFS), given)
+            raise OSError(errno.EROFS, _READ_ONLY_ROOT, given)
 
     def _record_write(self, path: str, *, is_append: bool) -> None:
         if path in self._written:
