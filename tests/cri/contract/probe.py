@@ -12,7 +12,7 @@ from contextlib import closing, suppress
 from multiprocessing.shared_memory import SharedMemory
 from pathlib import Path
 
-from aiohttp import web
+lazy from aiohttp import web  # a third of each container's start
 
 from kube import ForbiddenError, KubeconfigError, PodProgram
 
@@ -125,6 +125,9 @@ class Probe:
 
     async def wait_ready(self):
         await self.pod.client.wait_for("pod", self.pod.name, "Ready", timeout=300)
+
+    async def is_ready(self):
+        return (await self.pod.client.get("pod", self.pod.name)).status.container_statuses[0].ready
 
     async def wait_unhealthy(self):
         selector = f"involvedObject.name={self.pod.name},reason=Unhealthy"

@@ -114,6 +114,11 @@ ephemeral-claim:
   volumeMounts: [{name: v, mountPath: /data}]
   volume: {ephemeral: {volumeClaimTemplate: {spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}}}}
   sees: [[], text]
+unused-volume:
+  about: A volume that no container mounts, of a missing ConfigMap
+  args: [echo]
+  volume: {configMap: {name: absent}}
+  sees: [[]]
 service-account:
   about: The service account's permissions
   covers: [serviceAccountName, serviceAccount]
@@ -180,9 +185,9 @@ readiness-of-a-file:
   sees: []
 readiness-of-false:
   about: A probe with a simple command
-  args: [wait_unhealthy]
+  args: [wait_unhealthy, is_ready]
   readinessProbe: {exec: {command: ["false"]}, periodSeconds: 1}
-  sees: []
+  sees: [false]
 liveness:
   about: A failed liveness probe
   covers: [livenessProbe]
@@ -208,6 +213,7 @@ pre-stop-sleep:
 pre-stop-command:
   about: A `preStop` hook with a simple command
   args: [until /journal/lines other, delete_self&, idle main, read /journal/lines]
+  readinessProbe: {exec: {command: ["true"]}, periodSeconds: 1, timeoutSeconds: 60}
   lifecycle: {preStop: {exec: {command: [sh, -c, sleep 3]}}}
   pod: {containers: [{name: other, args: [idle other]}]}
   sees: ["other runs\nmain runs\nother is terminated\nmain is terminated\n"]

@@ -146,6 +146,7 @@ async def check_rows(cluster: Cluster, way: str, decoy: int, concurrency: int, r
     expected = {name: expect(row, way) for name, row in rows.items()}
     wrong = {name: each for name, each in observed.items() if each != expected[name]}
     assert not wrong, str(wrong)
+    assert not await client.list("events", field_selector="reason=FailedSync")
 
 
 def expect(row: dict, way: str) -> object:

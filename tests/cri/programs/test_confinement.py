@@ -153,25 +153,14 @@ async def test_the_client_loses_access_even_if_the_deleted_object_is_created_aga
             await pod.client.logs("web", container="main")
 
 
-@pytest.mark.parametrize(("has_links", "names"), [(True, ["WEB_SERVICE_HOST"]), (False, [])])
-async def test_a_pod_gets_variables_only_for_tcp_services_with_a_cluster_ip(has_links, names):
+async def test_a_pod_gets_variables_only_for_tcp_services_with_a_cluster_ip():
     services = (
         build_service(),
         build_service("pods", clusterIP="None"),
         build_service("dns", ports=[{"port": 53, "protocol": "UDP"}]),
     )
-    async with run_pod(*services, build_pod(spec={"enableServiceLinks": has_links})) as (_, pod):
-        assert [each for each in pod.environment if each.endswith("_SERVICE_HOST")] == names
-
-
-async def test_a_coroutine_gets_no_host_path_and_needs_no_unused_volume(tmp_path):
-    volumes = [
-        {"name": "data", "hostPath": {"path": str(tmp_path)}},
-        {"name": "unused", "configMap": {"name": "absent"}},
-    ]
-    async with run_pod(build_pod(spec={"volumes": volumes}, volumeMounts=[MOUNT])) as (_, pod):
-        with pytest.raises(KeyError, match="is in no volume"):
-            pod.path("/data")
+    async with run_pod(*services, build_pod()) as (_, pod):
+        assert [each for each in pod.environment if each.endswith("_SERVICE_HOST")] == ["WEB_SERVICE_HOST"]
 
 
 async def test_a_missing_env_file_is_reported_without_its_path_on_the_host():

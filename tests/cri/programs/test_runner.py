@@ -14,7 +14,7 @@ import pytest
 from msgspec.structs import replace
 
 from kube import Cluster, ImageRule
-from kube.api.types.core_v1 import Event, Pod, PodLogOptions, Secret
+from kube.api.types.core_v1 import Pod, PodLogOptions, Secret
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.programs.entry_points import find_executable
@@ -22,7 +22,6 @@ from kube.cri.programs.processes.launcher import ACCOUNT_PATH
 from kube.kubelet.volumes import manager as volume_manager
 from tests.e2e.harness import READY
 from tests.platforms import needs
-from tests.store.servers import free_port
 
 POD = """
 apiVersion: v1
@@ -105,30 +104,6 @@ async def test_only_ports_of_the_program_are_forwarded(kube_cluster: Cluster):
         assert await server.resolve_pod_port_address("default", "web", port) == ("127.0.0.1", port)
         with pytest.raises(RuntimeServiceError, match="no program of the pod listens"):
             await server.resolve_pod_port_address("default", "web", other.getsockname()[1])
-
-
-@pytest.mark.kube_cluster(programs=[ImageRule(image="shell", command=[sys.executable, "-c"])])
-@needs.proc
-async def test_a_port_that_opens_late_makes_the_pod_ready_late(kube_cluster: Cluster):
-    port = free_port()
-    script = f"import socket, time; time.sleep(1); s = socket.create_server(('', {port})); time.sleep(60)"
-    pod = f"""
-apiVersion: v1
-kind: Pod
-metadata: {{name: web}}
-spec:
-  containers:
-  - name: main
-    image: shell
-    args: ["{script}"]
-    readinessProbe: {{tcpSocket: {{port: {port}}}, periodSeconds: 1}}
-"""
-    await kube_cluster.client.create_from_manifest(pod)
-    await kube_cluster.client.wait_for(
-        Pod, "web", lambda pod: any(each.ready for each in pod.status.container_statuses)
-    )
-    failures = [event for event in await kube_cluster.client.list(Event) if event.reason == "FailedSync"]
-    assert failures == []
 
 
 @pytest.mark.kube_cluster(programs=[ImageRule(image="missing", command="/no/such/program")])

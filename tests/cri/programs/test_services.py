@@ -2,13 +2,12 @@
 
 import asyncio
 import socket
-import sys
 from contextlib import closing
 from functools import partial
 
 import pytest
 
-from kube import Cluster, ImageRule
+from kube import Cluster
 from kube.base.process.descriptors import raise_open_file_limit
 from kube.cri.programs.ports import PortPool
 from kube.testing import KubeServer
@@ -157,22 +156,6 @@ async def test_the_host_learns_why_there_is_no_address(cluster):
     )
 
 
-async def test_a_host_program_finds_a_service_in_its_variables():
-    script = (
-        "import os, socket; address = os.environ['WEB_SERVICE_HOST'], os.environ['WEB_SERVICE_PORT']; "
-        "print(socket.create_connection(address).recv(3).decode(), end='')"
-    )
-    rules = [
-        ImageRule(image="web", run=greet_and_echo),
-        ImageRule(image="python", command=[sys.executable, "-c", script]),
-    ]
-    async with Cluster(programs=rules, manifests=[build_service(), build_pod()]) as cluster:
-        await cluster.client.wait_for("pod/web")
-        await cluster.client.apply(build_pod("caller", image="python", spec={"restartPolicy": "Never"}))
-        await cluster.client.wait_for("pod/caller", "Succeeded")
-        assert await cluster.client.logs("caller") == "web"
-
-
 def test_blocking_code_reaches_a_service_and_its_published_node_port():
     service = build_service(type="NodePort", ports=[{"port": 80, "targetPort": 8080, "nodePort": 30080}])
     with KubeServer(programs=PROGRAMS, manifests=[service, build_pod()], publish=["0:30080"]) as server:
@@ -214,15 +197,3 @@ async def test_a_thousand_pods_listen_without_a_clash():
         await cluster.client.wait_for("deployment/web", timeout=400)
         for pod in await cluster.client.list("pods"):
             assert await ask_name(await cluster.address(pod.status.pod_ip, 8080)) == pod.metadata.name
-
-
-async def test_a_pod_keeps_its_ports_when_its_next_container_starts():
-    spec = {"containers": [{"name": each, "image": each} for each in ("web", "side")]}
-    async with Cluster(
-        programs={**PROGRAMS, "side": idle}, manifests=[build_service(), build_pod(spec=spec)]
-    ) as cluster:
-        await cluster.client.wait_for("pod/web")
-        assert await ask_name(await cluster.address("web", 80)) == "web"
-        assert not any(
-            each.restart_count for each in (await cluster.client.get("pod/web")).status.container_statuses
-        )

@@ -77,20 +77,6 @@ async def test_only_the_failed_hook_of_a_program_is_reported(kube_cluster):
     ]
 
 
-@simulate(programs={"web": idle})
-async def test_an_exec_probe_of_a_coroutine_is_interpreted(kube_cluster):
-    containers = [
-        {"name": each, "image": "web", "readinessProbe": {"exec": {"command": [each]}}}
-        for each in ("false", "true")
-    ]
-    await kube_cluster.client.apply(build_pod(spec={"containers": containers}))
-    await asyncio.sleep(15)
-    assert [each.ready for each in (await kube_cluster.client.get("pod/web")).status.container_statuses] == [
-        False,
-        True,
-    ]
-
-
 RUNNING = ContainerStatus(PROGRAM_ID_PREFIX, "main", 0, ContainerState.RUNNING, 0, "web", "")
 FAILED = replace(RUNNING, state=ContainerState.EXITED, exit_code=1)
 

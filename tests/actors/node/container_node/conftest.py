@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from kube import Cluster
+from kube.api.types.core_v1 import PodLogOptions
 from kube.cri.images.store import ImageStore
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from tests.cri.gate import refuse
@@ -38,6 +39,13 @@ def busybox(*layers: bytes, **config: object) -> Built:
         *layers,
         **{"Env": ["PATH=/bin"], "Cmd": ["sleep", "1000"], **config},
     )
+
+
+async def log(cluster: Cluster, name: str) -> str:
+    server = cluster.nodes["node-0"].server
+    assert server is not None
+    pieces = server.container_logs("default", name, "main", PodLogOptions())
+    return b"".join([piece async for piece in pieces]).decode()
 
 
 @pytest.fixture(scope="session")

@@ -3,7 +3,7 @@
 import pytest
 
 from kube.api.types.core_v1 import Pod
-from tests.actors.node.container_node.test_containers import log
+from tests.actors.node.container_node.conftest import log
 
 POD = """
 apiVersion: v1

@@ -17,7 +17,7 @@ from kube.api.helpers.pods import is_pod_ready
 from kube.api.types.core_v1 import ConfigMap, Node, Pod
 from kube.kubelet.volumes import expansion
 from kube.why.answer import why
-from tests.actors.node.container_node.test_containers import log
+from tests.actors.node.container_node.conftest import log
 from tests.actors.node.container_node.test_host import CLAIM, create, kept, node_of, run_pod, until
 from tests.actors.node.container_node.test_host import shell as run_in_pod
 from tests.cri.gate import refuse
