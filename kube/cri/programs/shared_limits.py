@@ -21,10 +21,10 @@ from kube.cri.interface import ContainerConfig
 from kube.cri.programs.hook.limits import WRITE_FLAGS, FileLimits, find_database_file
 from kube.cri.programs.output import ProgramOutput
 from kube.cri.programs.outside_files import OutsideFiles
+from kube.cri.programs.probed_files import list_probed_files
 from kube.cri.programs.root_files import RootFiles
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
 from kube.cri.programs.volume_limits import MOUNT_REMEDY, VolumeLimits
-lazy from kube.cri.simulated.exec_commands import parse_command
 
 _CHANGED_PATHS: Final = frozendict(
     dict.fromkeys(("os.chmod", "os.mkdir", "os.remove", "os.rmdir", "os.truncate", "shutil.rmtree"), (0,))
@@ -76,7 +76,8 @@ class SharedProcessLimits:
         self._outside_files = files
         self._is_function = is_function
         self.ids = pod.find_ids(container)
-        self._volumes = VolumeLimits(container.mounts, _list_probed_files(pod, container))
+        probed = [] if pod.spec is None else list_probed_files(pod.spec.spec, container.name)
+        self._volumes = VolumeLimits(container.mounts, probed)
         self._scratch = self._volumes.list_scratch_directories()
         self._has_reported_scratch = False
         paths = [each.host_path for each in container.mounts]
@@ -203,21 +204,6 @@ class SharedProcessLimits:
             is_visible = True
         if not (is_own or is_visible):
             raise ProcessLookupError(errno.ESRCH, "No such process in this container")
-
-
-def _list_probed_files(pod: ProgramPod, container: ContainerConfig) -> list[str]:
-    """Returns the mounted files that the container's emulated probes look for."""
-    if pod.spec is None:
-        return []
-    paths = [each.container_path for each in container.mounts]
-    probes = [
-        probe
-        for each in (*pod.spec.spec.init_containers, *pod.spec.spec.containers)
-        if each.name == container.name
-        for probe in (each.startup_probe, each.readiness_probe, each.liveness_probe)
-    ]
-    parsed = (parse_command(each.exec.command, paths) for each in probes if each and each.exec)
-    return [each for each in parsed if isinstance(each, str)]
 
 
 def _list_calling_packages() -> list[str]:

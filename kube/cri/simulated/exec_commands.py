@@ -11,6 +11,7 @@ from kube.base.unpatched import asyncio
 from kube.cri.interface import ContainerConfig, ExecSyncResponse, ExecTimeoutError, RuntimeServiceError
 from kube.cri.programs.context import MountedPaths
 from kube.cri.programs.log import Stream
+from kube.cri.programs.probed_files import find_tested_file
 from kube.cri.programs.running import WriteOutput
 from kube.cri.simulated.plain_commands import PROBABLY_ENDLESS, CommandEffects, simulate_command
 from kube.cri.simulated.pod import SimulatedContainer
@@ -18,9 +19,6 @@ from kube.cri.simulated.transcript import ScriptedCommandStep, find_command_step
 
 _MAX_OUTPUT_BYTES: Final = 10 * 1024
 _NOT_FOUND_EXIT_CODE: Final = 127
-_FILE_TEST_PATTERN: Final = re.compile(
-    r"(?:[\w/]*sh -c )?(?:/[\w/]+/)?(?:cat|ls|stat|(?:test|\[) -[efr]) ((?:/\.?[\w-][\w.-]*)+)(?: \])?"
-)
 _FILE_CONDITION_PATTERN: Final = re.compile(r"\[\s+-[efr]\s")
 
 
@@ -79,9 +77,9 @@ def parse_command(command: tuple[str, ...], mount_paths: Iterable[str]) -> Comma
     """Returns the effects of a plain command, the path of a mounted file whose existence the command tests, or
     None if the command can't be interpreted.
     """
-    if found := _FILE_TEST_PATTERN.fullmatch(" ".join(command)):
-        is_mounted = any(f"{found[1]}/".startswith(f"{each}/") for each in mount_paths)
-        return found[1] if is_mounted else None
+    if path := find_tested_file(command):
+        is_mounted = any(f"{path}/".startswith(f"{each}/") for each in mount_paths)
+        return path if is_mounted else None
     effects = simulate_command(command) if command else None
     if effects is None or effects is PROBABLY_ENDLESS or effects.touched:
         return None

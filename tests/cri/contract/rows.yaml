@@ -310,11 +310,11 @@ read-only-root:
   args: [create locked, write /journal/a text]
   securityContext: {readOnlyRootFilesystem: true}
   sees: [OSError]
-volume-at-tmp:
-  about: A file of a volume at `/tmp`, or one that a probe looks for there, without `pod.path`
-  args: [write /tmp/kube-given text, open /tmp/kube-given, create /tmp/kube-probed, read /tmp/kube-probed]
-  volumeMounts: [{name: v, mountPath: /tmp}]
-  readinessProbe: {exec: {command: [cat, /tmp/kube-probed]}}
+scratch-volume:
+  about: A file of a volume at `/tmp` or `/dev/shm`, or one that a probe looks for there, without `pod.path`
+  args: [write /dev/shm/kube-given text, open /dev/shm/kube-given, create /dev/shm/kube-probed, read /dev/shm/kube-probed]
+  volumeMounts: [{name: v, mountPath: /dev/shm}]
+  readinessProbe: {exec: {command: [cat, /dev/shm/kube-probed]}}
   needsLinux: true
   sees: [text, text]
   coroutine: &tmp {sees: [PermissionError, PermissionError, FileNotFoundError], refused: use `pod.path`}
