@@ -25,6 +25,7 @@ def _not_on_windows(facility: str) -> pytest.MarkDecorator:
 proc = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has /proc")
 namespaces = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has namespaces")
 sock_diag = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has sock_diag")
+extended_attributes = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has os.setxattr")
 symlinks = pytest.mark.skipif(not _can_create_symlinks(), reason="this user may not create symlinks")
 unix_sockets = pytest.mark.skipif(not hasattr(socket, "AF_UNIX"), reason="this Python has no Unix sockets")
 _IS_WINE = sys.platform == "win32" and "WINEPREFIX" in os.environ

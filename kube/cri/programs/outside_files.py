@@ -5,6 +5,7 @@ or a pod without a volume would seem to keep its data.
 """
 
 import os
+import sys
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -16,6 +17,8 @@ from kube.base.cache import LruCache
 from kube.base.durable_files import replace_durably
 
 _MAX_FILES: Final = 4096
+_CREATED: Final = "user.kube-actors.created"
+"""An extended attribute, by which a later cluster knows that a container has created a file."""
 _TIME_RESOLUTION_SECONDS: Final = 2.0
 
 _Version = tuple[int, int] | None
@@ -76,7 +79,14 @@ class OutsideFiles:
     def is_new(self, path: str) -> bool:
         """Returns whether a container has created the file."""
         file = self._find(path)
-        return file is not None and file.original is None
+        return file is not None and (file.original is None or _is_marked(path))
+
+    def mark_new_files(self, container: object) -> None:
+        """Call this before ``on_container_exit``. Without marks, the next run of a test would find the user's files."""
+        for path, file in tuple(self._files.items()):
+            if sys.platform == "linux" and container in file.authors and file.original is None:
+                with suppress(OSError):  # the file is gone, or its file system has no such attributes
+                    os.setxattr(path, _CREATED, b"")
 
     def record_write(self, path: str, container: object, *, is_append: bool) -> None:
         """Call this before the write."""
@@ -100,6 +110,13 @@ class OutsideFiles:
             del self._files[path]  # the user has changed it since
             return None
         return file
+
+
+def _is_marked(path: str) -> bool:
+    if sys.platform == "linux":
+        with suppress(OSError):
+            return _CREATED in os.listxattr(path)
+    return False
 
 
 def _read_version(path: str) -> _Version:

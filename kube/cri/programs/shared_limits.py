@@ -82,6 +82,8 @@ class SharedProcessLimits:
         self._has_reported_scratch = False
         paths = [each.host_path for each in container.mounts]
         self._root = RootFiles(pod, program, paths, files, output, shared=self._scratch)
+        if is_function:
+            program.resources.callback(files.mark_new_files, program)
         self._foreign_pids: frozenset[int] | None = None
         """The processes that ran before the container started its first one."""
 

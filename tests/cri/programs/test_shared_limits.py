@@ -16,6 +16,7 @@ import pytest
 from kube import Cluster, ImageRule
 from tests.cri.programs.workloads import build_pod, wait_for_message
 from tests.e2e.harness import missing
+from tests.platforms import needs
 from tests.simulation.patches.runs import simulate
 
 WAIT = [sys.executable, "-c", "import sys; sys.stdin.read()"]
@@ -61,6 +62,15 @@ async def test_coroutines_share_the_hosts_files_and_their_writable_mounts(tmp_pa
     assert shared == ["first"] * 3
     assert "writableMounts" in own
     assert (tmp_path / "work/own").read_text() == "first"
+
+
+@needs.extended_attributes
+async def test_a_file_outside_of_a_volume_is_refused_again_when_the_test_is_repeated():
+    for text in ("first", "second"):
+        steps = Steps()
+        async with Cluster(programs=steps.rules) as cluster:
+            await steps.run(cluster, lambda _, text=text: Path("own").write_text(text))
+            assert "writableMounts" in await steps.run(cluster, lambda _: Path("own").read_text())
 
 
 @pytest.mark.long
