@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from copy import deepcopy
+from functools import partial
 from itertools import dropwhile, groupby
 from typing import Any, Final, cast
 
@@ -17,6 +18,7 @@ from kube.operators.errors import OperatorError
 from kube.sdk import manifest_reader
 from kube.sdk.chart_changes import build_key, find_changes
 from kube.sdk.client import Client
+from kube.sdk.exports import Tree
 from kube.sdk.rendering import Chart
 from kube.sdk.sources import ManifestItem
 lazy from kube.cluster.charts.releases import HELM
@@ -78,19 +80,30 @@ class Installation:
 
         If a chart has some, and follows the operator's ``workload``, all of it is taken. Its hooks may need them.
         """
-        following = dropwhile(lambda each: each.tree is not workload, self._items)
-        wholes = [each.chart for each in following if manifest_reader.get_whole_chart(each)]
-        waiting = []
-        for chart, whole in list(self._charts.items()):
-            trees = [cast("Json", each.tree) for each in chart.objects]
-            has_crds = any(each["kind"] == "CustomResourceDefinition" for each in trees)
-            if whole.chart in wholes and not has_crds and any(map(self._is_custom_resource, trees)):
-                self._items = [each for each in self._items if each.chart is not chart]
-                waiting.append(self._charts.pop(chart).tree)
-        return self.take(lambda each: self._is_custom_resource(each) or any(each is tree for tree in waiting))
+        following = [each.tree for each in dropwhile(lambda each: each.tree is not workload, self._items)]
+        waiting = [
+            chart
+            for chart, whole in self._charts.items()
+            if whole.tree in following and self._can_wait(chart)
+        ]
+        wholes = [self._charts[each] for each in waiting]
+        taken = [
+            each
+            for each in self._items
+            if each in wholes or (each.chart not in waiting and self._is_custom_resource(each.tree))
+        ]
+        self._items = [each for each in self._items if each not in taken]
+        return taken
 
-    def _is_custom_resource(self, obj: Json) -> bool:
-        return get_api_group(obj) in self._groups
+    def _can_wait(self, chart: Chart) -> bool:
+        """Charts of one release name must be installed in one step, or the later one would upgrade the other."""
+        trees = [each.tree for each in chart.objects]
+        has_crds = any(each["kind"] == "CustomResourceDefinition" for each in trees)
+        shares_name = any(each.release == chart.release for each in self._charts if each is not chart)
+        return not has_crds and not shares_name and any(map(self._is_custom_resource, trees))
+
+    def _is_custom_resource(self, obj: Tree) -> bool:
+        return get_api_group(cast("Json", obj)) in self._groups
 
     async def _is_served(self, group: str) -> bool:
         """Returns whether the manifests or the cluster have a CRD of this API group."""
@@ -106,20 +119,14 @@ class Installation:
 
         Unless a chart has them, they even follow ``wait_for_pod``.
         """
-        if any(get_api_group(each) == _MONITORING for each in self.objects) and not await self._is_served(
-            _MONITORING
-        ):
-            kinds = sorted(
-                {each.type[1] for each in self.take(lambda each: get_api_group(each) == _MONITORING)}
-            )
-            self.notes.append(f"Not installed, because there is no CRD for them: {', '.join(kinds)}.")
+        await self._drop_unserved_monitors()
         own = next((each.chart for each in self._items if each.tree is workload), None)
         webhooks = [each for each in self._items if workload is not None and each.type[1] in WEBHOOK_KINDS]
         late = [each for each in webhooks if each.chart is None]
         first = [each for each in self._items if each.chart not in self._charts and each not in late]
         restoring = []
         if own is not None and any(each.chart is own for each in webhooks):
-            first.sort(key=lambda each: each is self._charts[own])
+            first.sort(key=partial(_is_of_release, own.release))
             restoring = self._ignore_failures_of_webhooks(own)
         for chart in self._charts:
             adapted = (each.tree for each in self._items if each.chart is chart)
@@ -133,9 +140,15 @@ class Installation:
                 await wait_for_pod()
             await self._apply_items(late)
 
+    async def _drop_unserved_monitors(self) -> None:
+        if _MONITORING in map(get_api_group, self.objects) and not await self._is_served(_MONITORING):
+            dropped = self.take(lambda each: get_api_group(each) == _MONITORING)
+            kinds = sorted({each.type[1] for each in dropped})
+            self.notes.append(f"Not installed, because there is no CRD for them: {', '.join(kinds)}.")
+
     def _ignore_failures_of_webhooks(self, chart: Chart) -> list[tuple[Json, Json]]:
         """Lets Helm create the chart's custom resources without the operator. Returns the patches that undo it."""
-        trees = [cast("Json", each.tree) for each in self._items if each.chart is chart]
+        trees = [cast("Json", each.tree) for each in self._items if _is_of_release(chart.release, each)]
         patches = []
         if any(map(self._is_custom_resource, trees)):
             for tree in (each for each in trees if each["kind"] in WEBHOOK_KINDS and each.get("webhooks")):
@@ -199,6 +212,11 @@ class Installation:
             self.notes.append(
                 f"These namespaces were created, because the manifests use them: {', '.join(missing)}."
             )
+
+
+def _is_of_release(release: str, item: ManifestItem) -> bool:
+    """Charts of one release name keep their order, because the user's Helm sees the first."""
+    return item.chart is not None and item.chart.release == release
 
 
 async def wait_for_pod(client: Client, deployed: OperatorDeployment, seconds: float) -> None:

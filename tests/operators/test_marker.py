@@ -49,7 +49,7 @@ metadata: {name: hook, annotations: {helm.sh/hook: post-install}}
 spec: {key: "{{ $key }}"}
 """
 LATER_HOOK = """
-{apiVersion: v1, kind: Secret, metadata: {name: later, annotations: {helm.sh/hook: post-install}}}
+{apiVersion: v1, kind: Secret, metadata: {name: later, namespace: missing, annotations: {helm.sh/hook: post-install}}}
 """
 ANYWHERE = """
         def test_it(kube_server):
@@ -289,14 +289,16 @@ def test_helm_installs_a_chart_whose_objects_need_the_operators_webhook(project,
     text = (project / "deploy.yaml").read_text().replace("hello from $(NAMESPACE)", "{{ $key }}")
     text = text.replace("spec: {}", 'spec: {key: "{{ $key }}"}')
     write_chart(project / "sites", GENERATED_KEY, text, SITE_AS_HOOK)
-    write_chart(
-        project / "other", json.dumps(build("Site", "other", "example.com/v1", spec={})) + "\n", LATER_HOOK
-    )
+    for name, folder in (("other", "other"), ("same", "same/sites")):
+        site = json.dumps(build("Site", name, "example.com/v1", spec={}))
+        write_chart(project / folder, f"{site}\n", *([LATER_HOOK] if name == "other" else []))
     source = """
         import subprocess
 
+        CHARTS = ["sites", "other", "same/sites"]
+
         @pytest.mark.parametrize("_", [
-            pytest.param(nodes, marks=pytest.mark.kube_cluster(manifests=["sites", "other"], nodes=nodes))
+            pytest.param(nodes, marks=pytest.mark.kube_cluster(manifests=CHARTS, nodes=nodes))
             for nodes in (1, 0)
         ])
         def test_it(kube_server, _):
@@ -304,6 +306,7 @@ def test_helm_installs_a_chart_whose_objects_need_the_operators_webhook(project,
             key = client.get("configmap/key").data["key"]
             for name in ("first", "hook"):
                 assert client.get("site", name).spec == {"checked": "yes", "key": key}
+            assert client.get("site/same").spec == {"checked": "yes"}
             writes = [each.name for each in kube_server.requests if each.changed]
             assert writes.index("other") < writes.index("later")
             assert client.wait_for("configmap/first", lambda _: True).data == {"greeting": key}
