@@ -44,6 +44,7 @@ lazy from kube.operators.charts import build_adapting_webhook
 START_SECONDS: Final = 60.0
 GRACE_SECONDS: Final = 10.0
 _QUIET_SECONDS: Final = 2.0
+_EXIT_SECONDS: Final = 2.0
 
 
 class OperatorTarget(NamedTuple):
@@ -192,7 +193,13 @@ class OperatorRunner:
         async with self._lock:
             await self._wait_until_serving()
             waiting, self._waiting = self._waiting, []
-            await self._installation.apply_later(waiting)
+            try:
+                await self._installation.apply_later(waiting)
+            except OperatorError:
+                # If the operator is crashing, that is the cause, and its webhook fails a moment before it ends.
+                await _poll(lambda: bool(self.find_failure()), _EXIT_SECONDS)
+                self.check()
+                raise
             if self._target.requests is not None:
                 await self._wait_until_watching()
 

@@ -20,6 +20,8 @@ class Webhook(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         review = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         request = review.pop("request")
+        if request["name"] == "deadly":
+            os._exit(3)
         patch = json.dumps([{"op": "add", "path": "/spec/checked", "value": "yes"}]).encode()
         review["response"] = {
             "uid": request["uid"],

@@ -152,6 +152,9 @@ def test_the_junit_file_names_the_cause(project):
         @pytest.mark.kube_cluster(manifests=MANIFESTS.replace("name: TOKEN", "name: OTHER"))
         def test_exit(kube_server): pass
 
+        @pytest.mark.kube_cluster(manifests=MANIFESTS.replace("name: first", "name: deadly"))
+        def test_exit_in_webhook(kube_server): pass
+
         @pytest.mark.kube_cluster(manifests=MANIFESTS.replace("selector: {app: sites}", "selector: {app: old}"))
         def test_selector(kube_server):
             kube_server.client.create(site("second"))
@@ -179,6 +182,7 @@ def test_the_junit_file_names_the_cause(project):
     for name, parts in expected.items():
         for part in parts:
             assert part in found[name], output
+    assert found["test_exit_in_webhook"].startswith("the operator has ended with exit status 3"), output
     assert "very-secret-token" not in output
     [log] = project.glob("artifacts/*test_crash*/kube_server/operator.log")
     assert "token: ***" in log.read_text()
