@@ -23,10 +23,8 @@ _LIVE_ATTEMPTS: Final = 3
 
 
 def has_other_owners(root: Path, names: Sequence[str]) -> bool:
-    if sys.platform == "win32":
-        return False
-    own = os.geteuid(), os.getegid()
-    return any((found.st_uid, found.st_gid) != own for name in names for _, found in _walk(root / name))
+    owners = ((found.st_uid, found.st_gid) for name in names for _, found in _walk(root / name))
+    return any(each != tar.OWN_IDS for each in owners)
 
 
 def _walk(path: Path) -> Iterator[tuple[Path, os.stat_result]]:

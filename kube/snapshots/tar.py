@@ -14,7 +14,10 @@ from pathlib import Path
 from typing import IO, Final
 
 _CHUNK_BYTES: Final = 1 << 20
-_OWN_IDS: Final = (0, 0) if sys.platform == "win32" else (os.geteuid(), os.getegid())
+if sys.platform == "win32":
+    OWN_IDS: Final = (0, 0)
+else:
+    OWN_IDS: Final = (os.geteuid(), os.getegid())
 
 
 def pack(root: Path, names: Sequence[str], output: IO[bytes]) -> None:
@@ -31,7 +34,7 @@ def _prepare_for_packing(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
     if member.ischr() or member.isblk():
         return None
     uid, gid = (
-        0 if found == own else found for found, own in zip((member.uid, member.gid), _OWN_IDS, strict=True)
+        0 if found == own else found for found, own in zip((member.uid, member.gid), OWN_IDS, strict=True)
     )
     return member.replace(uid=uid, gid=gid, uname="", gname="", deep=False)
 
