@@ -141,13 +141,20 @@ class ManifestInstaller:
         if self._certificates is not None:
             await self._certificates.prepare(chart.objects)
         runs_pods = (own is None or "job" in own.controllers) and await can_run_pods(client)
-        others = {each.digest for each in self._items} - {item.digest}
+        others = self._list_other_fingerprints(item)
         async with using_own_release(client, chart.release, item.digest, others) as labels:
             installation = ChartInstallation(client, item, connect, shared, labels, runs_pods=runs_pods)
             if own is None:
                 await installation.install_on_other_cluster(self._issue_certificates)
             else:
                 await installation.install(is_unchanged=is_unchanged, is_store_shared=own.is_store_shared)
+
+    def _list_other_fingerprints(self, item: ManifestItem) -> set[str]:
+        """On another cluster, only the earlier charts have releases that are ours."""
+        charts = [each.digest for each in self._items if get_whole_chart(each)]
+        if self._own is None:
+            charts = charts[: charts.index(item.digest)]
+        return set(charts) - {item.digest}
 
     async def _issue_certificates(self) -> None:
         if self._certificates is not None:

@@ -227,6 +227,17 @@ async def test_another_clusters_release_of_the_same_name_is_not_upgraded(write):
         assert await list_in_order_of_last_write(cluster) == ["theirs"]
 
 
+async def test_a_release_that_the_user_has_installed_on_another_cluster_is_not_hidden(write):
+    async with Cluster(nodes=0, listen=("127.0.0.1", 0)) as cluster:
+        path = write(build("Secret", "theirs"))
+        await helm(cluster, path, "install", "shop", path)
+        before = await cluster.client.get("secret/sh.helm.release.v1.shop.v1")
+        async with Client.from_kubeconfig(cluster.kubeconfig()) as client:
+            with pytest.raises(OSError, match="name that is still in use"):
+                await apply_to_new_store(client, [build("Secret", "plain"), write(build("Secret", "ours"))])
+        assert await cluster.client.get(before) == before
+
+
 def test_a_report_names_a_deleted_hook_only_if_its_success_was_assumed(write):
     assumed = build("Job", "assumed", "pre-install", policy="hook-succeeded")
     scripted = build("Job", "scripted", "pre-install", policy="hook-succeeded", exit_code=0)

@@ -2,14 +2,13 @@
 
 import re
 import shlex
-from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
 import click
 
 from kube.cli.flags.options import is_flag_set
-from kube.operators.deployment import find_operator, list_served_webhooks
+from kube.operators.deployment import WEBHOOK_KINDS, find_operator, list_served_webhooks
 from kube.operators.errors import OperatorError
 from kube.shake import manifests
 
@@ -34,10 +33,15 @@ def find_deployed_directory(project: Path) -> Path:
 def replace_operator_with_webhooks(flags: dict[str, Any]) -> None:
     """Only in place of its Deployment can the command serve the setup's webhooks. Raises ShakeSetupError."""
     objects = manifests.read_manifests(list(flags["setup"]))
-    with suppress(OperatorError):  # several containers may be the operator
-        if (found := find_operator(objects, None, "")) and list_served_webhooks(objects, found):
-            flags["image"] = found.container["image"]
-            click.echo(f"The command runs in place of {found}, which serves webhooks.", err=True)
+    try:
+        found = find_operator(objects, None, "--program IMAGE=COMMAND")
+    except OperatorError as error:
+        if any(each["kind"] in WEBHOOK_KINDS for each in objects):
+            click.echo(f"The command does not serve the setup's webhooks, because {error}.", err=True)
+        return
+    if found is not None and list_served_webhooks(objects, found):
+        flags["image"] = found.container["image"]
+        click.echo(f"The command runs in place of {found}, which serves webhooks.", err=True)
 
 
 def fill_flags_from_project_layout(flags: dict[str, Any]) -> None:

@@ -44,7 +44,7 @@ async def write_kubeconfig(connect: Connect) -> AsyncIterator[Path]:
 
 
 async def run_helm(chart: Chart, config: Path, action: str, *flags: str) -> None:
-    """Installs or upgrades the chart's release. A cancellation kills Helm. Raises RenderError."""
+    """Installs or upgrades the release, and updates ``left_out``. A cancellation kills Helm. Raises RenderError."""
     variables = build_helm_variables(config)
     if chart.changes:
         is_3 = await compute_in_thread(is_helm_3)
